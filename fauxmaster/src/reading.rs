@@ -20,14 +20,17 @@ pub struct TableArgs {
     /// Use this option for a trace that lists no machines, and repeat it for each machine type. `--cluster infer`
     /// derives the smallest cluster that is consistent with a job table.
     ///
-    /// Other keys are `disk`, `type`, `partition`, `feature`, `price` (per hour), and `idle` and `peak` (power in
+    /// Other keys are `disk`, `type`, `gpu-type`, `partition`, `feature`, `price` (per hour), and `idle` and `peak` (power in
     /// watts). An autoscaler also uses `max` (maximum count), `boot` (boot time) and `spot`.
     #[arg(long, value_name = "COUNT:SIZE")]
     pub cluster: Vec<String>,
-    /// Map job fields to your table's columns and units.
+    /// Map fields to your table's columns and units.
     ///
     /// Use this option for columns that are not recognised automatically, as in `submit=timestamp:ms,ram=mem:GiB`.
     /// `FIELD=VALUE` gives all rows a constant value, and `FIELD=-` ignores a field.
+    ///
+    /// Fields of other tables than the jobs have a prefix: `machine.`, `catalogue.`, `carbon.`, `spot.`, `speeds.` or
+    /// `usage.`. Every table also takes `sheet=NAME`, and `where=COLUMN:VALUE` to keep only some rows.
     #[arg(long, value_name = "FIELD=COLUMN[:UNIT],…")]
     pub columns: Vec<String>,
     /// Read nodes and scheduler settings from this slurm.conf.

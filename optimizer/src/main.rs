@@ -35,6 +35,7 @@ use serde::Serialize;
 use terminal::{complain, counted, json, note, say};
 use traces::Trace;
 use traces::catalogue::Catalogue;
+use traces::internal::TableOptions;
 
 /// Search for better placements, and prove how many machines are needed.
 ///
@@ -562,7 +563,10 @@ fn run_bound(
 }
 
 fn run_cheapest(args: &SearchArgs, catalogue: &str, budget: Budget) -> anyhow::Result<ExitCode> {
-    let (shape, catalogue) = (&args.workload.shape, Catalogue::read(catalogue)?);
+    let shape = &args.workload.shape;
+    let reading =
+        TableOptions::of(&shape.trace.trace, traces::ReadOptions { lenient: shape.trace.lenient });
+    let catalogue = Catalogue::read_with(catalogue, &reading)?;
     ensure!(
         [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&shape.pending_allowance),
         "--pending-allowance does not go with --catalogue, which places every task"
@@ -572,7 +576,11 @@ fn run_cheapest(args: &SearchArgs, catalogue: &str, budget: Budget) -> anyhow::R
         note(NAME, "the catalogue has no `price`, so each machine costs 1");
     }
     let options = shape.options()?;
-    let market = Market::new(shape.load(NAME, &options)?, &catalogue, &options)?;
+    let trace = shape.load(NAME, &options)?;
+    if let Some(warning) = catalogue.size_warning(&trace.cell).filter(|_| !shape.trace.quiet) {
+        note(NAME, &warning);
+    }
+    let market = Market::new(trace, &catalogue, &options)?;
     let search =
         || watched("mixing", args.threads, |_| market.cheapest(&options, args.effort(), budget));
     let report = args.placements.around(&market.trace, search, |it| from_ref(&it.placements))?;

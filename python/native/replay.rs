@@ -338,7 +338,7 @@ fn replayed(
     onlooker.meter.expect(minutes(end_us - began_us));
     let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
     let report: Report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
-    let notes = work.recording.doctor.lines(|_| !traces::is_bundled(&work.recording.source));
+    let notes = traces::internal::own_findings(&work.recording).lines(|_| true);
     Ok(Replayed {
         notes: notes.iter().map(|note| readable(note)).collect(),
         ..onlooker.into_replayed(&report, &run.caveats(report.accounting))?

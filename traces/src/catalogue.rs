@@ -1,28 +1,30 @@
 //! A catalogue: a table of the machine types that can be rented. `docs/reference/cost-rules.md` has the columns.
 
+mod price_lists;
+mod table;
+
 use std::ops::Range;
 
 use cell::{Attributes, Cell, Machine, MachineId, TaskState};
 
-use crate::ReadOptions;
 use crate::doctor::{Doctor, Examiner};
 use crate::error::TraceError;
 use crate::history::{History, What};
 use crate::input::{self, InputFile, InputHash};
-use crate::jobs::machines::{self, FIELDS};
-use crate::jobs::mapping::{Mapping, is_known};
+use crate::jobs::gigabytes::{self, Request};
+use crate::jobs::machines;
 use crate::jobs::offer::add_spare;
 use crate::manifests::offered;
+use crate::mapped::TableOptions;
 use crate::reading::MachineForm;
-use crate::records::{Layout, Records};
 
 /// The greatest count of a type in a replay, unless its row has one. Each possible machine costs the scheduler time.
 const USUAL_MOST: u64 = 100;
 
 pub(crate) const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
 
-/// Most types. Our own limit.
-const TYPE_COUNT_MAX: usize = 1000;
+/// Most types. Our own limit, which holds a whole region of a large provider.
+pub(crate) const TYPE_COUNT_MAX: usize = 5000;
 
 /// The rows of a catalogue.
 #[derive(Debug)]
@@ -76,60 +78,33 @@ impl Catalogue {
     /// # Errors
     /// If it cannot be read, has no row, or a value is wrong.
     pub fn read(path: &str) -> Result<Self, TraceError> {
-        let (file, mut examiner) =
-            (InputFile::read(&input::path(path))?, Examiner::new(ReadOptions::default()));
-        let is_known = |name: &str| is_known(FIELDS, &[], name);
-        let mut records =
-            Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
-        let (mapping, labels) =
-            (Mapping::find(FIELDS, &mut records, (&[], &[]), None)?, records.column("labels")?);
-        records.report_unread(&mut examiner);
-        let mut types: Vec<Listed> = Vec::new();
-        records.for_each(&mut examiner, |records, _| {
-            let wrong = |field, problem: &str| Err(records.place().field(field, problem));
-            let (mut machine, count) = machines::row(records, &mapping, 0)?;
-            let count = count.unwrap_or(0);
-            let most = machines::terms(records, &mapping, &mut machine, count, true)?;
-            let name = machine.name.clone();
-            match machine.machine_type() {
-                "" => machines::set_type(&mut machine, &name),
-                of_type if name.is_empty() => machine.name = of_type.to_owned(),
-                _ => {}
-            }
-            for label in records
-                .value(labels)
-                .text()
-                .unwrap_or_default()
-                .split([' ', ',', ';'])
-                .filter(|it| !it.is_empty())
-            {
-                let Some((key, value)) = label.split_once('=') else {
-                    return wrong("labels", "write KEY=VALUE, with spaces between");
-                };
-                machine.attributes.insert(key.to_owned(), value.to_owned());
-            }
-            let has_price = |it: &Machine| it.terms().price.is_some();
-            if machine.name.is_empty() || types.iter().any(|it| it.machine.name == machine.name) {
-                return wrong("type", "each row needs a name of its own");
-            } else if types.len() == TYPE_COUNT_MAX {
-                return wrong("type", &format!("there are more than {TYPE_COUNT_MAX}"));
-            } else if machine.capacity.cpu.0 == 0 && machine.capacity.gpu_count == 0 {
-                return wrong("cpu", "a type needs CPUs or GPUs");
-            } else if let Err(problem) = machines::gpu_count(machine.capacity.gpu_count.into()) {
-                return wrong("gpu", &problem);
-            } else if types.first().is_some_and(|it| has_price(&it.machine) != has_price(&machine))
-            {
-                return wrong("price", "all types need one, or none");
-            }
-            types.push(Listed { machine, count, most });
-            Ok(())
-        })?;
-        if types.iter().all(|it| it.most == Some(0)) {
-            return Err(records.place().field("type", "the catalogue has none that can be had"));
-        }
+        Self::read_with(path, &TableOptions::default())
+    }
+
+    /// Does the same as [`Catalogue::read`] under the user's options. This is unstable.
+    ///
+    /// # Errors
+    /// As [`Catalogue::read`].
+    #[doc(hidden)]
+    pub fn read_with(path: &str, options: &TableOptions) -> Result<Self, TraceError> {
+        let file = InputFile::read(&input::path(path))?;
+        let mut examiner = Examiner::new(options.read);
+        let types = table::read(&file, options, &mut examiner)?;
         let mut hash = InputHash::default();
         hash.add("catalogue", &file);
         Ok(Self { types, doctor: examiner.finish(), sha256: hash.finish() })
+    }
+
+    /// Warns of a cell's jobs that miss a type only because a GB is less than a GiB. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn size_warning(&self, cell: &Cell) -> Option<String> {
+        let machines = self.types.iter().map(|listed| &listed.machine);
+        gigabytes::near_misses(
+            machines,
+            Request::all_of(cell),
+            &gigabytes::remedy_for("catalogue."),
+        )
     }
 
     /// Returns the price of an hour of a cell's machines, if each has its own or is of a listed type.
@@ -207,6 +182,11 @@ impl Catalogue {
             .retain(|it| matches!(it.what, What::Submit(_) | What::Kill(_) | What::Update(..)));
         (history.absent, history.decisions, history.log.starts) = Default::default();
         keep_spare_out(history);
+        if let Some(warning) = self.size_warning(&history.cell) {
+            let mut examiner = Examiner::of(std::mem::take(&mut history.doctor));
+            examiner.tell("--catalogue", warning);
+            history.doctor = examiner.finish();
+        }
         Ok(())
     }
 

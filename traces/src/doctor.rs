@@ -163,6 +163,10 @@ impl Examiner {
         Self { options: ReadOptions::default(), doctor }
     }
 
+    pub(crate) const fn options(&self) -> ReadOptions {
+        self.options
+    }
+
     /// Returns an examiner for an attempt whose findings may be dropped.
     pub(crate) fn fresh(&self) -> Self {
         Self::new(self.options)
@@ -232,6 +236,12 @@ impl Examiner {
     /// Begins a file: [`admit`](Self::admit) counts the rows that follow as rows of this file.
     pub(crate) fn open(&mut self, file: &str) {
         self.doctor.files.push(FileRows { file: file.to_owned(), row_count: 0 });
+    }
+
+    /// Returns the end of an error about a table without rows, which says why rows were left out.
+    pub(crate) fn why_no_rows(&self) -> String {
+        let lines = self.doctor.lines(|kind| kind == FindingKind::SkippedRow);
+        lines.iter().flat_map(|line| ["; ", line]).collect()
     }
 
     /// Returns whether there was a finding of this kind so far.

@@ -13,9 +13,9 @@ use crate::error::TraceError;
 use crate::formats::ALL;
 use crate::history::{History, HistoryOptions, Outside};
 use crate::input::{self, InputFile, InputHash, listed};
-use crate::jobs::fields::FIELDS;
-use crate::jobs::mapping::is_known;
+use crate::jobs::fields::{FIELDS, SCHEMA};
 use crate::jobs::read::table_files;
+use crate::mapped::{Opening, is_known};
 use crate::records::{Layout, Records, plain};
 use crate::source::Source;
 use crate::{ReadOptions, Workload};
@@ -31,6 +31,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) slurm_nodes: Vec<Machine>,
     /// The machines of `--catalogue` that are [left bare](History::bare_rows).
     pub(crate) bare_rows: Vec<Range<usize>>,
+    /// Whether some job asks for a type of GPU, so that no machine can be left bare.
+    pub(crate) has_gpu_types: bool,
 }
 
 /// How a history depends on [`HistoryOptions::follows_parents`]. Parts of a trace follow no parents, and this tells
@@ -56,14 +58,21 @@ impl<'a> Reader<'a> {
             parents: Parents::AsAsked,
             slurm_nodes: Vec::new(),
             bare_rows: Vec::new(),
+            has_gpu_types: false,
         }
     }
 
     /// Reads a file, and hashes it.
     pub(crate) fn read(&mut self, path: &Path) -> Result<InputFile, TraceError> {
+        let file = self.read_table(path)?;
+        file.choice().into_iter().for_each(|it| self.examiner.tell(&file.label, it));
+        Ok(file)
+    }
+
+    /// Does the same for a [`Table`](crate::mapped::Table), which chooses its sheet itself.
+    pub(crate) fn read_table(&mut self, path: &Path) -> Result<InputFile, TraceError> {
         let file = InputFile::read(path)?;
         self.hash.add(file.name(), &file);
-        file.choice().into_iter().for_each(|it| self.examiner.tell(&file.label, it));
         Ok(file)
     }
 }
@@ -201,7 +210,11 @@ impl Probe {
         }
         probe.start = start(&file);
         let layout = Layout { is_known: &|name| is_known(FIELDS, &[], name), without_header: &[] };
-        if let Ok(records) = Records::open(&file, &layout) {
+        let records = match file.is_workbook() {
+            true => Opening::new(&SCHEMA, &[]).open(&file).map(|table| table.records),
+            false => Records::open(&file, &layout),
+        };
+        if let Ok(records) = records {
             probe.columns = records.rows.names().to_vec();
         }
         Ok(probe)

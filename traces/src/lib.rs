@@ -11,7 +11,8 @@
 //! [`Format::all`] lists the formats, and [`Reading`] has the options that a source may end with.
 //!
 //! - `format`, `formats`: the list of formats, and those that are presets of `jobs`.
-//! - `jobs`: any table of jobs. `records` reads its rows from CSV, JSON or Parquet.
+//! - `mapped`: opens any table whose columns users may name. `records` reads its rows from CSV, JSON or Parquet.
+//! - `jobs`: any table of jobs.
 //! - [`speeds`], [`catalogue`], [`series`]: tables beside a trace. `usage`: what tasks use over time.
 //! - `services`: builds histories of long-running services with their usage.
 //! - `batch_log`: recorded starts and accounts of such jobs. `slurm_conf`: their scheduler's settings and nodes.
@@ -46,6 +47,7 @@ pub mod history;
 mod input;
 mod jobs;
 pub mod manifests;
+mod mapped;
 mod not_found;
 mod openb;
 mod other_traces;
@@ -53,6 +55,7 @@ mod part;
 mod reading;
 pub mod recorded;
 mod records;
+mod remarks;
 mod rules;
 pub mod sample;
 mod scaled;
@@ -213,6 +216,10 @@ fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
     if named.reading.catalogue.is_some() {
         return Err(named.error("--catalogue is an option of replays and of `optimizer compact`"));
     }
+    // `optimizer compact` reads its catalogue itself.
+    if let Some(part) = named.side_columns.iter().find(|part| !part.starts_with("catalogue.")) {
+        return Err(named.error(format!("--columns {part}: only a replay reads that table")));
+    }
     if let Some(at) = &named.reading.at {
         return moment(whole_history(&named, options, HistoryOptions::default())?, at);
     }
@@ -365,7 +372,10 @@ fn read_history(
     let Some(path) = reading.catalogue.take() else {
         return read_window(source, options, of, form);
     };
-    let (catalogue, named) = (catalogue::Catalogue::read(&path)?, recognise(source)?);
+    let (catalogue, named) = (
+        catalogue::Catalogue::read_with(&path, &mapped::TableOptions::of(source, options))?,
+        recognise(source)?,
+    );
     let mut history;
     if Format::of(&Source::new(&named)).is_ok_and(|it| it.takes[0])
         && part::Wish::read(&named).is_none()
@@ -686,7 +696,11 @@ pub mod internal {
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::input::scope::{Substitute, note_input, path as input_path, with_inputs};
     pub use crate::jobs::extra_columns::{ExtraColumn, ExtraColumns, keep_extra_columns};
+    pub use crate::mapped::TableOptions;
     pub use crate::not_found::{PUBLIC_NAMES, PublicName};
+    pub use crate::remarks::{Remarks, own_findings};
+    pub use crate::series::carbon::read_carbon;
+    pub use crate::series::{SeriesOptions, read_spot_supply};
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::usage::curves::{UsagePeriod, UsageStep, usage_periods};
     pub use crate::usage::job_peaks::JobPeaks;

@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use crate::jobs::units;
+use crate::mapped::{SIDE_TABLES, units};
 
 /// How a trace is read. Each value is as the option of the same name has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,6 +57,19 @@ const OPTIONS: [&str; 8] = [
 impl Reading {
     pub(crate) const fn states_machines(&self) -> bool {
         !self.cluster.is_empty() || self.catalogue.is_some()
+    }
+
+    /// Takes the parts of `--columns` out that are not about the trace's own tables.
+    pub(crate) fn take_side_columns(&mut self) -> Vec<String> {
+        let parts = self
+            .columns
+            .iter()
+            .flat_map(|option| option.split(','))
+            .map(|part| part.trim().to_owned());
+        let side;
+        (side, self.columns) =
+            parts.partition(|part| SIDE_TABLES.iter().any(|prefix| part.starts_with(prefix)));
+        side
     }
 
     /// Splits a source into the trace's own name and its options.

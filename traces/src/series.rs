@@ -1,89 +1,274 @@
 //! Tables of values over time: a column of times, and one for each series.
+//!
+//! `carbon` finds the column and the unit of a carbon intensity. `clock` puts the rows on the trace's clock.
+
+pub(crate) mod carbon;
+mod clock;
+
+use std::collections::BTreeMap;
 
 use cell::cost::Series;
 
-use crate::ReadOptions;
-use crate::doctor::Examiner;
+use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::history::History;
 use crate::input::{self, InputFile};
-use crate::jobs::DATE_US_MIN;
-use crate::jobs::mapping::{Field, Mapping, is_known};
-use crate::jobs::units::Kind;
-use crate::records::{Layout, Records};
+use crate::mapped::units::Kind;
+use crate::mapped::{
+    Conflict, Field, Opening, Schema, Table, TableOptions, is_known, with_date_order,
+};
+use crate::remarks::Remarks;
 
-const TIME: &[Field] = &[Field {
-    name: "time",
-    kind: Kind::Instant,
-    usual: "time timestamp datetime datetimeutc date",
-}];
+pub(crate) const TIME_FIELD: Field =
+    Field::new("time", Kind::Instant, "time timestamp datetime datetimeutc date")
+        .or_tentatively("timeutc timestamputc utctime dateutc pointtime")
+        .suggested_by("time timestamp datetime date from start period hour utc");
+const TIME: usize = 0;
+
+const SPOT: Schema = Schema {
+    prefix: "spot.",
+    fields: &[TIME_FIELD],
+    required: &[&[TIME]],
+    summed: &[],
+    is_inventory: false,
+    layouts: &[],
+};
+
+/// Most series of a table. Our own limit, that of the types in a catalogue.
+const SERIES_COUNT_MAX: usize = crate::catalogue::TYPE_COUNT_MAX;
+
+/// How a series is read. This is unstable.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct SeriesOptions {
+    /// The columns, and whether wrong rows are skipped.
+    pub table: TableOptions,
+    /// The date in the table at which the trace's clock begins.
+    pub start: Option<String>,
+}
+
+/// The values of all series at one time.
+struct Sample {
+    time_us: u64,
+    line: u64,
+    values: Vec<f64>,
+}
+
+/// The rows of a table, in the order of their times.
+struct Samples {
+    rows: Vec<Sample>,
+    /// What to say if the times look like a spreadsheet's day numbers.
+    day_number_advice: Option<String>,
+}
 
 /// Reads one named column or all, on a history's clock, and adds what there is to say to `notes`.
 ///
 /// # Errors
-/// If the file cannot be read, a value is missing or out of range, times do not rise, or it misses the history's beginning.
+/// If the file cannot be read, a value is missing or out of range, two rows disagree, or it misses the history's beginning.
 pub fn read(
     path: &str,
     only: Option<&str>,
     history: &History,
     notes: &mut Vec<String>,
 ) -> Result<Vec<(String, Series)>, TraceError> {
-    let (file, mut examiner) =
-        (InputFile::read(&input::path(path))?, Examiner::new(ReadOptions::default()));
-    let is_known = |name: &str| is_known(TIME, &[], name);
-    let mut records = Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
-    let mapping = Mapping::find(TIME, &mut records, (&[], &[]), None)?;
-    if !mapping.has(0) {
-        return Err(records.lacks("time", ""));
-    }
-    let others = records.rows.names().iter().filter(|it| !it.is_empty() && !is_known(it));
-    let mut all = Vec::new();
-    for name in only.map_or_else(|| others.cloned().collect(), |it| vec![it.to_owned()]) {
-        all.push((
-            records.column(&name)?.ok_or_else(|| records.lacks(&name, ""))?,
-            name,
-            Vec::new(),
-        ));
-    }
-    let mut times = Vec::new();
-    records.for_each(&mut examiner, |records, _| {
-        let time_us = mapping.amount(records, 0)?.filter(|it| times.last() < Some(it));
-        times.push(
-            time_us.ok_or_else(|| mapping.error(records, 0, "is not after the time before"))?,
-        );
-        all.iter_mut().try_for_each(|(column, _, values)| {
-            let value = records.number(Some(*column))?.filter(|it| (0.0..=1e6).contains(it));
-            values.push(
-                value
-                    .ok_or_else(|| records.error(*column, "needs a number from 0 to a million"))?,
-            );
-            Ok(())
-        })
-    })?;
-    notes.extend(examiner.finish().lines(|_| true));
-    let wrong = |problem: &str| TraceError::Unreadable {
-        file: file.label.to_string(),
-        problem: problem.to_owned(),
-    };
-    let &first_us =
-        times.first().filter(|_| !all.is_empty()).ok_or_else(|| wrong("it has no values"))?;
-    let origin_us = match history.log.origin_us {
-        _ if first_us < DATE_US_MIN => 0,
-        0 => {
-            notes.push(format!(
-                "{}: the trace has no dates, so its clock begins at the first row",
-                file.label
-            ));
-            first_us
+    let (all, remarks) = read_numbers(path, only, history, &SeriesOptions::default())?;
+    notes.extend(remarks.warnings);
+    Ok(all)
+}
+
+/// Reads the table of `--spot-series`: for each column, the number of machines over time. This is unstable.
+///
+/// # Errors
+/// As [`read`].
+#[doc(hidden)]
+pub fn read_spot_supply(
+    path: &str,
+    history: &History,
+    options: &SeriesOptions,
+) -> Result<(Vec<(String, Series)>, Remarks), TraceError> {
+    let (mut all, remarks) = read_numbers(path, None, history, options)?;
+    // A spreadsheet may have changed the letter case of the header.
+    let types = spot_types(history);
+    let is_known =
+        |name: &String| history.machine_models().any(|machine| machine.machine_type() == name);
+    for position in 0..all.len() {
+        if let Some(&known) = types.get(&all[position].0.to_lowercase())
+            && all.iter().all(|(name, _)| name != known)
+            && !is_known(&all[position].0)
+        {
+            known.clone_into(&mut all[position].0);
         }
-        origin_us => origin_us,
-    };
-    times.iter_mut().for_each(|it| *it = it.saturating_sub(origin_us));
-    if times[0] > history.begin_us {
-        return Err(wrong("it begins after the trace"));
     }
-    Ok(all
-        .into_iter()
-        .map(|(_, name, values)| (name, Series(times.iter().copied().zip(values).collect())))
+    Ok((all, remarks))
+}
+
+/// Returns the names of the spot types by their lower case.
+fn spot_types(history: &History) -> BTreeMap<String, &str> {
+    let spot = history.machine_models().filter(|machine| machine.terms().is_spot);
+    spot.map(|machine| (machine.machine_type().to_lowercase(), machine.machine_type())).collect()
+}
+
+fn read_numbers(
+    path: &str,
+    only: Option<&str>,
+    history: &History,
+    options: &SeriesOptions,
+) -> Result<(Vec<(String, Series)>, Remarks), TraceError> {
+    let file = InputFile::read(&input::path(path))?;
+    let choices = options.table.choices(&SPOT, path)?;
+    let mut examiner = Examiner::new(options.table.read);
+    let types = spot_types(history);
+    let (names, mut samples) = with_date_order(&mut examiner, |order, examiner| {
+        let mut table = Opening { order, ..Opening::new(&SPOT, &choices) }.open(&file)?;
+        table.check_required()?;
+        let names = match only {
+            Some(name) => vec![name.to_owned()],
+            None => value_columns(&table, &|name| types.contains_key(&name.to_lowercase()))?
+                .into_iter()
+                .map(|column| column.name)
+                .collect(),
+        };
+        for name in &names {
+            table.records.column(name)?;
+        }
+        table.report_columns(examiner);
+        let add = |name: &String| {
+            table.mapping.add(Field::new("count", Kind::Number, ""), name, &mut table.records)
+        };
+        let fields: Vec<usize> = names.iter().map(add).collect::<Result<_, _>>()?;
+        Ok((names, read_samples(&mut table, &fields, None, examiner)?))
+    })?;
+
+    let mut remarks = Remarks::of(examiner);
+    // A table of supply has a row only where the supply changes, so a long time without rows is no gap.
+    clock::set(&mut samples, &file, history, options, &mut remarks.warnings)?
+        .warn_of_early_end(&mut remarks.warnings);
+    let all =
+        names.into_iter().enumerate().map(|(position, name)| (name, series_of(&samples, position)));
+    Ok((all.collect(), remarks))
+}
+
+fn series_of(samples: &Samples, position: usize) -> Series {
+    Series(samples.rows.iter().map(|sample| (sample.time_us, sample.values[position])).collect())
+}
+
+/// A column that may be a series.
+struct ValueColumn {
+    name: String,
+    /// A hash of all its values.
+    digest: u64,
+}
+
+/// Returns the unread columns in which some value is a number, and those whose name says that they should have numbers.
+fn value_columns(
+    table: &Table<'_>,
+    is_expected: &dyn Fn(&str) -> bool,
+) -> Result<Vec<ValueColumn>, TraceError> {
+    let mut table = table.reopen()?;
+    let names = table.records.rows.names().to_vec();
+    let mut columns = table.records.want_unread();
+    columns.retain(|&column| {
+        let name = &names[column];
+        // pandas writes its index under these names.
+        let is_index =
+            name.is_empty() || name.starts_with("Unnamed: ") || name.starts_with("__index_level_");
+        !is_index && !is_known(&[TIME_FIELD], &[], name)
+    });
+    if columns.len() > SERIES_COUNT_MAX {
+        let problem = format!("it has more than {SERIES_COUNT_MAX} columns");
+        return Err(TraceError::Unreadable { file: table.records.file.label.to_string(), problem });
+    }
+
+    // The error about a wrong value in the only column says more than "no values".
+    let mut has_number: Vec<bool> =
+        columns.iter().map(|&column| columns.len() == 1 || is_expected(&names[column])).collect();
+    let mut has_row = false;
+    let mut digests = vec![0; columns.len()];
+    table.for_each(&mut Examiner::new(crate::ReadOptions { lenient: true }), |records, _, _| {
+        has_row = true;
+        for (position, &column) in columns.iter().enumerate() {
+            let value = records.rows.get(column);
+            let text = value.text().unwrap_or_default();
+            let has_unit =
+                || text.starts_with(|c: char| c.is_ascii_digit()) && text.ends_with("Wh");
+            has_number[position] |= records.as_number(value).is_some() || has_unit();
+            digests[position] =
+                xxhash_rust::xxh3::xxh3_64_with_seed(text.as_bytes(), digests[position]);
+        }
+        Ok(())
+    })?;
+    let numeric = (0..columns.len()).filter(|&position| has_number[position] || !has_row);
+    Ok(numeric
+        .map(|position| ValueColumn {
+            name: names[columns[position]].clone(),
+            digest: digests[position],
+        })
         .collect())
+}
+
+/// Reads the rows in the order of their times. The field `unit` may state a unit of carbon intensity for each row.
+fn read_samples(
+    table: &mut Table<'_>,
+    fields: &[usize],
+    unit: Option<usize>,
+    examiner: &mut Examiner,
+) -> Result<Samples, TraceError> {
+    let mut samples = Vec::new();
+    table.for_each(examiner, |records, mapping, examiner| {
+        let time_us = mapping
+            .amount(records, TIME)?
+            .ok_or_else(|| mapping.error(records, TIME, "is empty"))?;
+        // A unit in the value itself comes first.
+        let unit = unit.filter(|&unit| {
+            mapping.has(unit)
+                && mapping
+                    .text(records, fields[0])
+                    .is_some_and(|text| Kind::Intensity.unit(&text).is_none())
+        });
+        let unit = unit.and_then(|field| {
+            let known = mapping.text(records, field).and_then(|text| Kind::Intensity.unit(&text));
+            if known.is_none() {
+                let rows =
+                    "rows whose unit is empty or unknown, so that each is read as grams per kWh";
+                examiner.remark(FindingKind::UnlikelyAmount, rows, &records.place(), || {
+                    mapping.value(records, field).quoted()
+                });
+            }
+            known
+        });
+        let value = |&field: &usize| match mapping.number(records, field)? {
+            Some(value @ 0.0..=1e6) => Ok(value * unit.map_or(1.0, |(_, size)| size)),
+            Some(_) => Err(mapping.error(records, field, "needs a number from 0 to a million")),
+            None => Err(mapping.error(
+                records,
+                field,
+                "has no value; to let the previous row's value hold, add --lenient",
+            )),
+        };
+        let values = fields.iter().map(value).collect::<Result<_, _>>()?;
+        samples.push(Sample { time_us, line: records.rows.line(), values });
+        Ok(())
+    })?;
+
+    let mut conflicts = Vec::new();
+    samples.sort_by_key(|sample| sample.time_us);
+    samples.dedup_by(|later, earlier| {
+        let is_same_time = later.time_us == earlier.time_us;
+        if is_same_time && later.values != earlier.values {
+            let problem = "an earlier row has another value for this time".to_owned();
+            conflicts.push(Conflict {
+                line: later.line,
+                earlier_line: earlier.line,
+                field: TIME,
+                problem,
+            });
+        }
+        is_same_time
+    });
+    table.refuse_conflicts(conflicts, examiner)?;
+    if samples.is_empty() || fields.is_empty() {
+        let problem = format!("it has no values{}", examiner.why_no_rows());
+        return Err(TraceError::Unreadable { file: table.records.file.label.to_string(), problem });
+    }
+    Ok(Samples { rows: samples, day_number_advice: table.advice_about_day_numbers(TIME) })
 }

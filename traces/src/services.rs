@@ -55,7 +55,7 @@ pub(crate) fn history(
         lot
     });
 
-    let machines = match of_cluster(source, &mut reader.bare_rows)? {
+    let machines = match of_cluster(reader)? {
         Some(machines) => machines,
         None => default_cell(default_size, &services).map_err(|problem| source.error(problem))?,
     };

@@ -1,10 +1,11 @@
 //! Slurm's configuration: `slurm.conf`, or what `scontrol show config` prints, which has no nodes.
 //!
 //! In: `--slurm-conf FILE`. Out: the settings of the discipline `slurm`, the nodes with their features and partitions, and a
-//! note that names all else.
+//! note that names all else. `listings` reads the nodes from the output of `sinfo` or `scontrol show nodes` instead.
 //!
 //! Source: slurm.conf(5).
 
+pub(crate) mod listings;
 mod nodes;
 #[cfg(test)]
 mod tests;
@@ -12,12 +13,15 @@ mod tests;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use cell::Machine;
 use cell::queue::SlurmSettings;
 
 use self::nodes::Nodes;
 use crate::error::TraceError;
 use crate::format::Reader;
-use crate::input::{self, Place};
+use crate::input::{self, InputFile, Place};
+use crate::jobs::{Preset, machine_table};
+use crate::records::{FIELD_BYTES_MAX, too_long};
 
 const MINUTE_MS: u64 = 60_000;
 const YEAR_MS: u64 = 365 * 1440 * MINUTE_MS;
@@ -43,6 +47,10 @@ const OF_SCHEDULING: [&str; 14] = [
     "downnodes",
 ];
 
+/// Slurm divides a user's rank by the number of all user associations. Source: `fair_tree.c`.
+const ONLY_ACTIVE_USERS: &str = "--queue slurm knows only the users in the log, while Fair Tree also ranks idle users; \
+    if the site has many of those, fair share weighs more against age and size here than it did there";
+
 /// Keys with their values, as they are written.
 type Pairs = Vec<(String, String)>;
 
@@ -63,16 +71,16 @@ struct Conf {
 pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, TraceError> {
     let Some(name) = &reader.source.reading.slurm_conf else { return Ok(None) };
     let mut conf = Conf::default();
-    conf.add_file(reader, &input::path(name))?;
-    let unused_count;
-    (reader.slurm_nodes, unused_count) = conf.nodes.finish()?;
-    if unused_count > 0 {
-        reader.examiner.tell(
-            name,
-            format!(
-                "{unused_count} of its nodes are left out: they are in no partition, or not up"
-            ),
-        );
+    let path = input::path(name);
+    let file = reader.read(&path)?;
+    if listings::is_listing(&file) {
+        reader.slurm_nodes =
+            machine_table::read_rows(&file, &[], &Preset::PLAIN, &mut reader.examiner)?;
+        reader
+            .examiner
+            .tell(name, "it lists only nodes, so Slurm's default settings apply".to_owned());
+    } else {
+        reader.slurm_nodes = conf.read_nodes(reader, &path, &file, name)?;
     }
     let mut settings = conf.settings;
     if conf.has_no_priorities {
@@ -87,6 +95,9 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
     reader
         .examiner
         .tell(name, format!("--queue slurm takes the weights {weights}, and {backfilling}"));
+    if fair_share_weight > 0 {
+        reader.examiner.tell(name, ONLY_ACTIVE_USERS.to_owned());
+    }
     for (what, names) in [
         ("ignored, though they bear on scheduling", conf.ignored),
         ("unread parameters", conf.unread),
@@ -96,6 +107,25 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
         }
     }
     Ok(Some(settings))
+}
+
+/// Reads only the nodes of a `slurm.conf` that was given as a table of machines.
+pub(crate) fn nodes_of(
+    reader: &mut Reader<'_>,
+    file: &InputFile,
+) -> Result<Vec<Machine>, TraceError> {
+    reader.examiner.tell(
+        &file.label,
+        "only its nodes are read; --slurm-conf also reads its settings".to_owned(),
+    );
+    let mut conf = Conf::default();
+    let nodes = conf.read_nodes(reader, Path::new(&*file.label), file, &file.label)?;
+    let ignored =
+        Vec::from_iter(conf.ignored.iter().filter_map(|key| key.strip_suffix(" of nodes")));
+    if !ignored.is_empty() {
+        reader.examiner.tell(&file.label, format!("ignored keys of nodes: {}", ignored.join(", ")));
+    }
+    Ok(nodes)
 }
 
 /// Says so if the reader of the trace has left the nodes.
@@ -152,9 +182,32 @@ fn time_ms(text: &str) -> Option<u64> {
 }
 
 impl Conf {
-    fn add_file(&mut self, reader: &mut Reader<'_>, path: &Path) -> Result<(), TraceError> {
+    /// Reads a file with those that it includes, and returns the nodes that take jobs. Notes call the file `name`.
+    fn read_nodes(
+        &mut self,
+        reader: &mut Reader<'_>,
+        path: &Path,
+        file: &InputFile,
+        name: &str,
+    ) -> Result<Vec<Machine>, TraceError> {
+        self.add_file(reader, path, file)?;
+        let (nodes, unused_count) = std::mem::take(&mut self.nodes).finish()?;
+        if unused_count > 0 {
+            let note = format!(
+                "{unused_count} of its nodes are left out: they are in no partition, or not up"
+            );
+            reader.examiner.tell(name, note);
+        }
+        Ok(nodes)
+    }
+
+    fn add_file(
+        &mut self,
+        reader: &mut Reader<'_>,
+        path: &Path,
+        file: &InputFile,
+    ) -> Result<(), TraceError> {
         self.file_count += 1;
-        let file = reader.read(path)?;
         let text = file.text()?;
         let unreadable = |problem: &str| TraceError::Unreadable {
             file: file.label.to_string(),
@@ -169,6 +222,9 @@ impl Conf {
         for (line, text) in lines(&text).filter(|it| !it.1.is_empty()) {
             let place = Place { file: file.label.clone(), line };
             has_pairs = true;
+            if text.len() > FIELD_BYTES_MAX {
+                return Err(place.field("line", too_long(&text, FIELD_BYTES_MAX)));
+            }
             if let Some((_, named)) = text
                 .split_once(char::is_whitespace)
                 .filter(|it| it.0.eq_ignore_ascii_case("include"))
@@ -216,7 +272,10 @@ impl Conf {
             folder.join(named)
         };
         match beside.into_iter().chain([as_named]).find(|it| it.is_file()) {
-            Some(path) => self.add_file(reader, &path),
+            Some(path) => {
+                let file = reader.read(&path)?;
+                self.add_file(reader, &path, &file)
+            }
             None => Err(place.field(
                 "Include",
                 format!(

@@ -14,6 +14,8 @@ pub(crate) struct Source<'a> {
     /// The source without its options.
     pub(crate) name: &'a str,
     pub(crate) reading: Reading,
+    /// The parts of `--columns` that are about tables beside the trace. `reading` has the others.
+    pub(crate) side_columns: Vec<String>,
     pub(crate) format: &'a str,
     /// `None` if the source has no colon, as that of a bundled trace.
     pub(crate) path: Option<&'a str>,
@@ -21,9 +23,10 @@ pub(crate) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(crate) fn new(given: &'a str) -> Self {
-        let (name, reading) = Reading::split(given);
+        let (name, mut reading) = Reading::split(given);
+        let side_columns = reading.take_side_columns();
         let (format, path) = name.split_once(':').map_or((name, None), |it| (it.0, Some(it.1)));
-        Self { given, name, reading, format, path }
+        Self { given, name, reading, side_columns, format, path }
     }
 
     /// Returns the error for this source.

@@ -1,19 +1,21 @@
 //! Tables of speeds, and what a trace says about its jobs for them. `docs/reference/speed-rules.md` has the columns.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use cell::JobId;
 use serde::{Deserialize, Serialize};
 
-use crate::ReadOptions;
 use crate::batch_log::original_job;
 use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::history::History;
 use crate::input::{self, InputFile};
-use crate::jobs::mapping::{Field, Mapping, is_known};
-use crate::jobs::units::Kind;
-use crate::records::{Layout, Records};
+use crate::mapped::mapping::Mapping;
+use crate::mapped::units::Kind;
+use crate::mapped::{Conflict, Field, Opening, Schema, TableOptions};
+use crate::records::Records;
+use crate::remarks::Remarks;
 
 /// The kind, the bounds and the unit of work of a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,59 +115,101 @@ pub fn check(number: f64) -> Result<(), &'static str> {
     }
 }
 
-const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
-    Field { name, kind, usual }
-}
-
-/// The other names are Gavel's.
-const FIELDS: &[Field] = &[
-    field("kind", Kind::Text, "kind model"),
-    field("machine_type", Kind::Text, "machinetype type gputype"),
-    field("size", Kind::Count, "size gpus"),
-    field("spread", Kind::Text, "spread"),
-    field("beside", Kind::Text, "beside"),
-    field("shares", Kind::Text, "shares"),
-];
+/// The other usual names are Gavel's.
+const SCHEMA: Schema = Schema {
+    prefix: "speeds.",
+    fields: &[
+        Field::new("kind", Kind::Text, "kind model")
+            .suggested_by("model workload application app job"),
+        Field::new("machine_type", Kind::Text, "machinetype type gputype")
+            .suggested_by("gpu machine device accelerator hardware instance"),
+        Field::new("size", Kind::Count, "size gpus")
+            .suggested_by("gpus workers replicas scalefactor numgpu gpucount"),
+        Field::new("spread", Kind::Text, "spread"),
+        Field::new("beside", Kind::Text, "beside"),
+        Field::new("shares", Kind::Text, "shares"),
+        Field::new("speed", Kind::Speed, "speed stepspers")
+            .suggested_by("speed speedup throughput rate samples images tokens steps"),
+        Field::new("factor", Kind::Number, "factor"),
+    ],
+    required: &[&[KIND], &[TYPE], &[SPEED, FACTOR]],
+    summed: &[SPEED, FACTOR],
+    is_inventory: false,
+    layouts: &[],
+};
 const KIND: usize = 0;
 const TYPE: usize = 1;
 const SIZE: usize = 2;
 const SPREAD: usize = 3;
 const BESIDE: usize = 4;
 const SHARES: usize = 5;
+const SPEED: usize = 6;
+const FACTOR: usize = 7;
 
 /// Adds the rows of a file to a table, and returns what there is to say about the file.
 ///
 /// # Errors
 /// If it cannot be read, a value is wrong, or two rows are for the same places.
 pub fn read(path: &str, table: &mut BTreeMap<Row, f64>) -> Result<Vec<String>, TraceError> {
-    let (file, mut examiner) =
-        (InputFile::read(&input::path(path))?, Examiner::new(ReadOptions::default()));
-    let is_known = |name: &str| is_known(FIELDS, &[], name);
-    let mut records = Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
-    let mapping = Mapping::find(FIELDS, &mut records, (&[], &[]), None)?;
-    let speed = records
-        .column("speed")?
-        .map_or_else(|| records.column("steps_per_s"), |it| Ok(Some(it)))?;
-    let factor = records.column("factor")?;
-    if let Some(lacking) = [KIND, TYPE].into_iter().find(|&it| !mapping.has(it)) {
-        return Err(records.lacks(FIELDS[lacking].name, ""));
-    }
-    let either = speed.or(factor).ok_or_else(|| records.lacks("speed", ""))?;
-    records.report_unread(&mut examiner);
-    records.for_each(&mut examiner, |records, _| {
-        let (number, column) =
-            match (records.number(speed)?.zip(speed), records.number(factor)?.zip(factor)) {
-                (Some(one), None) | (None, Some(one)) => one,
-                _ => return Err(records.error(either, "a row has either a speed or a factor")),
+    Ok(read_with(path, table, &TableOptions::default())?.warnings)
+}
+
+/// Does the same as [`read`] under the user's options. This is unstable.
+///
+/// # Errors
+/// As [`read`].
+#[doc(hidden)]
+pub fn read_with(
+    path: &str,
+    speeds: &mut BTreeMap<Row, f64>,
+    options: &TableOptions,
+) -> Result<Remarks, TraceError> {
+    let file = InputFile::read(&input::path(path))?;
+    let choices = options.choices(&SCHEMA, path)?;
+    let mut examiner = Examiner::new(options.read);
+    let mut table = Opening::new(&SCHEMA, &choices).open(&file)?;
+    table.check_required()?;
+    table.report(&mut examiner);
+
+    let either = if table.mapping.has(SPEED) { SPEED } else { FACTOR };
+    let mut line_of = BTreeMap::new();
+    let mut conflicts = Vec::new();
+    table.for_each(&mut examiner, |records, mapping, _| {
+        let wrong = |field, problem: &str| {
+            records.place().field(mapping.column_name(records, field), problem)
+        };
+        let (number, field) =
+            match (mapping.number(records, SPEED)?, mapping.number(records, FACTOR)?) {
+                (Some(speed), None) => (speed, SPEED),
+                (None, Some(factor)) => (factor, FACTOR),
+                (None, None) => {
+                    return Err(wrong(
+                        either,
+                        "is empty, but a row has either a speed or a factor",
+                    ));
+                }
+                _ => return Err(wrong(either, "a row has either a speed or a factor")),
             };
-        let row = Row { is_factor: Some(column) == factor, ..row(records, &mapping)? };
-        check(number).map_err(|it| records.error(column, format!("{number} {it}")))?;
-        match table.insert(row, number) {
-            Some(_) => Err(records.error(column, "an earlier row is for the same places")),
-            None => Ok(()),
+        let row = Row { is_factor: field == FACTOR, ..row(records, mapping)? };
+        check(number).map_err(|problem| wrong(field, &format!("{number} {problem}")))?;
+
+        let (line, problem) = (records.rows.line(), "an earlier row is for the same places");
+        if let Some(&earlier_line) = line_of.get(&row) {
+            conflicts.push(Conflict { line, earlier_line, field, problem: problem.to_owned() });
+        } else if let Entry::Vacant(entry) = speeds.entry(row.clone()) {
+            entry.insert(number);
+            line_of.insert(row, line);
+        } else {
+            return Err(wrong(field, &format!("{problem}, in another file")));
         }
+        Ok(())
     })?;
-    Ok(examiner.finish().lines(|_| true))
+    table.refuse_conflicts(conflicts, &mut examiner)?;
+
+    let mut remarks = Remarks::of(examiner);
+    // A misspelled `size` or `spread` changes what the rows mean.
+    remarks.warn_of("unread columns");
+    Ok(remarks)
 }
 
 fn row(records: &Records<'_>, mapping: &Mapping) -> Result<Row, TraceError> {

@@ -76,6 +76,34 @@ pub(crate) fn zip(files: &[(&str, &str)]) -> Vec<u8> {
     archive.finish().unwrap().into_inner()
 }
 
+/// Makes a workbook of named sheets. Each is given as lines with commas between the cells.
+pub(crate) fn workbook(sheets: &[(&str, &str)]) -> Vec<u8> {
+    let (mut parts, mut names, mut links) = (Vec::new(), String::new(), String::new());
+    for (number, (name, text)) in (1..).zip(sheets) {
+        let cell = |text: &str| format!(r#"<c t="inlineStr"><is><t>{text}</t></is></c>"#);
+        let row =
+            |line: &str| format!("<row>{}</row>", line.split(',').map(cell).collect::<String>());
+        let rows: String = text.lines().map(row).collect();
+        parts.push((
+            format!("xl/{number}.xml"),
+            format!("<worksheet><sheetData>{rows}</sheetData></worksheet>"),
+        ));
+        names += &format!(r#"<sheet name="{name}" sheetId="{number}" r:id="r{number}"/>"#);
+        links +=
+            &format!(r#"<Relationship Id="r{number}" Target="{number}.xml" Type="a/worksheet"/>"#);
+    }
+    let kind = "http://schemas.openxmlformats.org/officeDocument/2006/relationships/officeDocument";
+    let root = format!(r#"<Relationship Id="r" Target="xl/workbook.xml" Type="{kind}"/>"#);
+    for (path, links) in [("_rels/.rels", root), ("xl/_rels/workbook.xml.rels", links)] {
+        parts.push((path.to_owned(), format!("<Relationships>{links}</Relationships>")));
+    }
+    parts.push((
+        "xl/workbook.xml".to_owned(),
+        format!("<workbook><sheets>{names}</sheets></workbook>"),
+    ));
+    zip(&parts.iter().map(|(path, text)| (&**path, &**text)).collect::<Vec<_>>())
+}
+
 /// Returns what the doctor says about a history, a line for each finding.
 pub(crate) fn notes(history: &History) -> String {
     history.doctor.lines(|_| true).join("\n")

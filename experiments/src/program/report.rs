@@ -291,10 +291,10 @@ pub(crate) fn run_replays(
     let (began, started) = (Instant::now(), utc_now());
     folder::check(out)?;
     let work = plan.shared().read()?;
-    let has_notes = !*quiet && !traces::is_bundled(&work.recording.source);
-    let notes = detail.notes(&work.recording.doctor);
+    let mut notes = detail.notes(&traces::internal::own_findings(&work.recording));
+    notes.extend(plan.shared().series_notes(&work));
     let mut lines_left = BRIEF_LINES_MAX;
-    for line in notes.iter().filter(|_| has_notes) {
+    for line in notes.iter().filter(|_| !*quiet) {
         eprintln!("experiments: {line}");
         lines_left = lines_left.saturating_sub(1);
     }

@@ -166,6 +166,9 @@ pub struct Scenario {
     pub spot_supply: Arc<BTreeMap<String, Series>>,
     /// Whether power rises with the square root of a machine's load, instead of linearly.
     pub has_sqrt_power: bool,
+    /// Whether the load of a machine with GPUs is the share of them that running tasks hold.
+    #[doc(hidden)]
+    pub has_gpu_power: bool,
     /// Grams of CO₂ for a kilowatt-hour.
     pub carbon: Option<Arc<Series>>,
     /// Whether every event is checked against the invariants. The first violation stops the replay.

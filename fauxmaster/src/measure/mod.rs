@@ -132,8 +132,9 @@ impl Input {
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
         match &self.0 {
-            Read::History(work) if traces::is_bundled(&work.recording.source) => Vec::new(),
-            Read::History(work) => crate::detail::Detail::Full.notes(&work.recording.doctor),
+            Read::History(work) => {
+                crate::detail::Detail::Full.notes(&traces::internal::own_findings(&work.recording))
+            }
             Read::Moment(trace) => notes::notes(trace, &[], Start::Empty),
         }
     }

@@ -79,7 +79,7 @@ const REPLAY: &[Group] = &[
     Group {
         heading: "Usage, overcommitment and task speed",
         common: "",
-        other: "usage usage-ratio band-ratio right-size reclaim scale auto-limits speeds cpu-contention",
+        other: "usage usage-ratio band-ratio right-size reclaim scale auto-limits speeds speeds-relative-to cpu-contention",
     },
     Group {
         heading: "Search for the fewest machines",
@@ -89,7 +89,7 @@ const REPLAY: &[Group] = &[
     Group {
         heading: "Rented machines, cost and energy",
         common: "",
-        other: "catalogue autoscaler rent-after spot-rate spot-series power-model carbon",
+        other: "catalogue autoscaler rent-after spot-rate spot-series power-model carbon series-start",
     },
     Group {
         heading: "Failures and evictions",

@@ -217,8 +217,8 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
 /// Returns what is said about the trace before the replay starts.
 fn opening_notes(args: &Arguments, run: &Run, history: &History) -> Vec<String> {
     let mut lines = Vec::new();
-    if !args.quiet && !traces::is_bundled(&history.source) {
-        lines = args.detail.detail(args.json).notes(&history.doctor);
+    if !args.quiet {
+        lines = args.detail.detail(args.json).notes(&traces::internal::own_findings(history));
     }
     if let Some(usage) = history.usage.as_ref().filter(|usage| !usage.has_curves()) {
         let table =
@@ -258,7 +258,7 @@ struct Noted<'a> {
 }
 
 fn notes(history: &History) -> Vec<String> {
-    history.doctor.lines(|_| !traces::is_bundled(&history.source))
+    traces::internal::own_findings(history).lines(|_| true)
 }
 
 /// Returns a progress bar, which shows only on a terminal.

@@ -316,6 +316,13 @@ pub struct RunConfig {
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub speeds: Vec<String>,
+    /// Machine type on which the jobs' durations were recorded.
+    ///
+    /// Use this option if --speeds has throughputs, such as samples per second. A job then takes its recorded duration
+    /// on this type, and half as long on a type with twice the throughput.
+    #[arg(long, value_name = "TYPE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub speeds_relative_to: Option<String>,
     /// Slow tasks down when CPU demand exceeds their machine's capacity.
     ///
     /// A task's speed is multiplied by the fraction of its CPU demand that it receives.
@@ -344,17 +351,24 @@ pub struct RunConfig {
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spot_series: Option<String>,
-    /// How a machine's power rises from idle to peak with CPU load [default: linear]
+    /// How a machine's power rises from idle to peak with its load [default: linear]
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "PowerModelName::is_default")]
     pub power_model: Option<PowerModelName>,
-    /// Table of carbon intensity over time, in grams of CO2 per kWh.
+    /// Table of carbon intensity over time.
     ///
     /// The table has a `time` column and an intensity column. Append `:COLUMN` to select the intensity column by
-    /// name.
+    /// name. Values are grams of CO2 per kWh, unless the table states another unit.
     #[arg(long, value_name = "FILE[:COLUMN]")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub carbon: Option<String>,
+    /// Date in the carbon and spot tables at which the trace starts.
+    ///
+    /// Use this option to combine an old trace with recent data, as in `2024-06-03`. The date becomes time 0 on the
+    /// trace's clock.
+    #[arg(long, value_name = "DATE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub series_start: Option<String>,
     /// What to do with tasks that never ran in the recorded trace.
     #[arg(long, value_enum, default_value_t = NeverRanName::Hold)]
     pub never_ran: NeverRanName,

@@ -8,8 +8,7 @@ use replay::Options;
 use scheduler::ClusterAutoscaler;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use traces::internal::input_path;
-use traces::series;
+use traces::internal::{SeriesOptions, input_path, read_carbon, read_spot_supply};
 
 use super::Run;
 use super::exclusions::Feature;
@@ -41,11 +40,13 @@ pub enum PowerModelName {
     Linear,
     /// Power rises with the square root of CPU load.
     Sqrt,
+    /// Power rises linearly with the allocated share of GPUs, or with CPU load on a machine without GPUs.
+    Gpu,
 }
 
 impl PowerModelName {
     pub(super) fn is_default(name: &Option<Self>) -> bool {
-        *name != Some(Self::Sqrt)
+        matches!(name, None | Some(Self::Linear))
     }
 }
 
@@ -118,6 +119,29 @@ impl Run {
         Some(parts.map_or((whole, None), |(path, column)| (path, Some(column))))
     }
 
+    fn series_options(&self) -> SeriesOptions {
+        SeriesOptions { table: self.table_options(), start: self.series_start.clone() }
+    }
+
+    /// Says how the series will be read, before any replay is prepared. Errors are left to the replays. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn series_notes(&self, work: &Work) -> Vec<String> {
+        let (history, reading) = (&work.recording, self.series_options());
+        let of_carbon = self
+            .carbon_source()
+            .and_then(|(path, column)| Some(read_carbon(path, column, history, &reading).ok()?.1));
+        let of_spot = self
+            .spot_series
+            .as_ref()
+            .and_then(|path| Some(read_spot_supply(path, history, &reading).ok()?.1));
+        of_carbon
+            .into_iter()
+            .chain(of_spot)
+            .flat_map(traces::internal::Remarks::into_notes)
+            .collect()
+    }
+
     /// Returns a hash of the files of the series, if there are any.
     pub(super) fn series_sha256(&self) -> anyhow::Result<Option<String>> {
         let mut hash = None;
@@ -151,9 +175,13 @@ impl Run {
             "--spot-rate and --spot-series need --autoscaler, and a type with spot=true"
         );
         ensure!(
-            self.carbon.is_none() && self.power_model != Some(PowerModelName::Sqrt)
+            self.carbon.is_none() && PowerModelName::is_default(&self.power_model)
                 || work.has_terms(|it| it.power.is_some()),
             "--carbon and --power-model need machines with idle= and peak="
+        );
+        ensure!(
+            self.series_start.is_none() || self.carbon.is_some() || self.spot_series.is_some(),
+            "--series-start needs --carbon or --spot-series"
         );
         Ok(())
     }
@@ -164,23 +192,23 @@ impl Run {
         let Work { scenario, recording, warnings, .. } = work;
         scenario.autoscaler = self.cluster_autoscaler()?;
         scenario.has_sqrt_power = self.power_model == Some(PowerModelName::Sqrt);
+        scenario.has_gpu_power = self.power_model == Some(PowerModelName::Gpu);
         scenario.spot_life_us = self
             .spot_rate
             .map(|it| it.0.value())
             .filter(|&it| it > 0.0)
             .map(|it| (3.6e9 / it) as u64);
+        let reading = self.series_options();
         if let Some((path, column)) = self.carbon_source() {
-            let mut all = series::read(path, column, recording, warnings).context("--carbon")?;
-            ensure!(
-                all.len() == 1,
-                "--carbon {path} has {} series: name one, as in {path}:{}",
-                all.len(),
-                all[0].0
-            );
-            scenario.carbon = all.pop().map(|it| it.1.into());
+            let (series, remarks) =
+                read_carbon(path, column, recording, &reading).context("--carbon")?;
+            warnings.extend(remarks.note_in(recording));
+            scenario.carbon = Some(series.into());
         }
         if let Some(path) = &self.spot_series {
-            let all = series::read(path, None, recording, warnings).context("--spot-series")?;
+            let (all, remarks) =
+                read_spot_supply(path, recording, &reading).context("--spot-series")?;
+            warnings.extend(remarks.note_in(recording));
             for (name, series) in &all {
                 let is_known = recording
                     .machine_models()
@@ -197,7 +225,15 @@ impl Run {
             (work.rents(options), self.spot_rate.is_some() || self.spot_series.is_some());
         let all_terms = work.distinct_terms();
         let has_terms = |is_so: fn(&Terms) -> bool| all_terms.iter().any(is_so);
+        let has_powered_gpus =
+            |machine: &Machine| machine.capacity.gpu_count > 0 && machine.terms().power.is_some();
         let doubts = [
+            (
+                !work.scenario.has_gpu_power
+                    && has_terms(|terms| terms.power.is_some())
+                    && work.recording.machine_models().any(has_powered_gpus),
+                "the machines have GPUs, but their power follows only the CPU load; to let busy GPUs draw power, add --power-model gpu",
+            ),
             (
                 !rents && has_terms(|terms| terms.is_spare),
                 "without --autoscaler no more machines are rented",

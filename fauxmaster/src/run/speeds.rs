@@ -7,7 +7,7 @@ use replay::Options;
 use replay::speeds::Speeds;
 use scheduler::queue::DISCIPLINES;
 use sha2::{Digest, Sha256};
-use traces::internal::original_job;
+use traces::internal::{Remarks, original_job};
 
 use super::Run;
 use super::choices::AfterEvictionName;
@@ -21,10 +21,13 @@ impl Run {
     }
 
     /// Reads the tables as one, with what there is to say about their files.
-    fn speed_table(&self) -> anyhow::Result<(Speeds, Vec<String>)> {
+    fn speed_table(&self) -> anyhow::Result<(Speeds, Vec<Remarks>)> {
         let (mut rows, mut notes) = (BTreeMap::new(), Vec::new());
         for path in &self.speeds {
-            notes.extend(traces::speeds::read(path, &mut rows).context("--speeds")?);
+            notes.push(
+                traces::speeds::read_with(path, &mut rows, &self.table_options())
+                    .context("--speeds")?,
+            );
         }
         Ok((Speeds::new(rows)?, notes))
     }
@@ -40,7 +43,14 @@ impl Run {
     pub(super) fn add_speeds(&self, mut work: Work) -> anyhow::Result<Work> {
         if !self.speeds.is_empty() {
             let (table, notes) = self.speed_table()?;
-            work.warnings.extend(notes);
+            for remarks in notes {
+                work.warnings.extend(remarks.note_in(&mut work.recording));
+            }
+            if let Some(machine_type) = &self.speeds_relative_to {
+                table
+                    .measure_work_on(machine_type, &mut work.recording)
+                    .context("--speeds-relative-to")?;
+            }
             work.set_speeds(table).context("--speeds")?;
             work.recording.end_us = work.recording.end_us.min(self.until_us());
         }
@@ -59,6 +69,10 @@ impl Run {
     /// Refuses what needs speeds without them, and what needs fixed run times with them.
     pub(super) fn check_speeds(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
         let (history, has_table) = (&work.recording, work.scenario.speeds.is_some());
+        ensure!(
+            self.speeds_relative_to.is_none() || !self.speeds.is_empty(),
+            "--speeds-relative-to needs --speeds"
+        );
         ensure!(
             !work.lacks_speeds(),
             "{}: its work is in steps, which needs --speeds",

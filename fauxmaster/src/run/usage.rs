@@ -52,8 +52,7 @@ impl Run {
     /// Adds the table of `--usage` to a workload that was just read.
     pub(super) fn add_usage(&self, mut work: Work) -> anyhow::Result<Work> {
         if let Some(path) = self.usage_file() {
-            read_usage(path, &mut work.recording, ReadOptions { lenient: self.lenient })
-                .context("--usage")?;
+            read_usage(path, &mut work.recording, &self.table_options()).context("--usage")?;
         } else if work.recording.usage.is_none() && !self.history_options().reads_usage {
             self.add_unasked_usage(&mut work);
         }

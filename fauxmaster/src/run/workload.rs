@@ -4,6 +4,7 @@ use anyhow::Context;
 use replay::{Options, Report, Watch, what_if};
 use traces::ReadOptions;
 use traces::history::{HistoryOptions, What};
+use traces::internal::TableOptions;
 
 use super::choices::ChildrenName;
 use super::resolve::WARM_UP;
@@ -49,7 +50,12 @@ impl Run {
     /// Returns a text that is the same for runs that [read](Run::read) the same.
     #[must_use]
     pub fn input_key(&self) -> String {
-        let speeds: String = self.speeds.iter().map(|it| format!(" {it:?}")).collect();
+        let speeds: String = self
+            .speeds
+            .iter()
+            .chain(&self.speeds_relative_to)
+            .map(|it| format!(" {it:?}"))
+            .collect();
         format!(
             "{} {} {:?} {:?} {}{speeds}",
             self.lenient,
@@ -58,6 +64,31 @@ impl Run {
             self.usage_file(),
             self.trace
         )
+    }
+
+    pub(super) fn table_options(&self) -> TableOptions {
+        TableOptions::of(&self.trace, ReadOptions { lenient: self.lenient })
+    }
+
+    /// Warns of parts of `--columns` for a table that this run lacks. That is no error, because other runs of a study may have it.
+    fn warn_of_unused_columns(&self, work: &mut Work) {
+        let options = self.table_options();
+        for (prefix, option, is_given) in [
+            (
+                "catalogue.",
+                "--catalogue",
+                traces::Reading::split(&self.trace).1.catalogue.is_some(),
+            ),
+            ("carbon.", "--carbon", self.carbon.is_some()),
+            ("spot.", "--spot-series", self.spot_series.is_some()),
+            ("speeds.", "--speeds", !self.speeds.is_empty()),
+            ("usage.", "--usage", self.usage_file().is_some()),
+        ] {
+            if options.mentions(prefix) && !is_given {
+                work.warnings
+                    .push(format!("`{prefix}` in --columns has no effect without {option} FILE"));
+            }
+        }
     }
 
     pub(crate) fn history_options(&self) -> HistoryOptions {
@@ -172,6 +203,7 @@ impl Run {
     }
 
     fn warn(&self, work: &mut Work, options: &Options) {
+        self.warn_of_unused_columns(work);
         self.warn_of_missing_usage(work);
         work.warnings.extend(self.contention_warning(work).map(str::to_owned));
         let has_failures =

@@ -57,7 +57,10 @@ impl Cache {
         let others = [&reading.catalogue, &reading.slurm_conf].into_iter().flatten();
         let files: Vec<PathBuf> =
             tables.chain(others.map(String::as_str)).map(input::path).collect();
-        let key = format!("{:?} {reading:?} {options:?} {files:?}", source.name);
+        let key = format!(
+            "{:?} {reading:?} {options:?} {files:?} {:?}",
+            source.name, source.side_columns
+        );
         Self::new(&key, source.path.map(input::path)).map_err(|problem| source.error(problem))
     }
 

@@ -147,10 +147,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         (jobs.users, jobs.services) = (services.users, services.services);
         jobs.rows.extend(services.rows);
     }
-    let machines = match (
-        machines::of_cluster(source, &mut reader.bare_rows)?,
-        find_table(&folder, "machine_meta")?,
-    ) {
+    let machines = match (machines::of_cluster(reader)?, find_table(&folder, "machine_meta")?) {
         (Some(machines), _) => machines,
         (None, Some(path)) => read_machines(reader, &path)?,
         (None, None) => return Err(machines::missing(source)),

@@ -107,7 +107,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         };
         jobs.rows.extend(reader.examiner.admit(read())?);
     }
-    let mut machines = machines::of_cluster(source, &mut reader.bare_rows)?.unwrap_or_default();
+    let mut machines = machines::of_cluster(reader)?.unwrap_or_default();
     if machines.is_empty() {
         let capacity = Capacity { cpu: MilliCpu(1000), ..Capacity::default() };
         let count = workload.nb_res.ok_or_else(|| machines::missing(source))?;

@@ -6,8 +6,8 @@ use crate::error::TraceError;
 use crate::format::{Format, Reader};
 use crate::history::History;
 use crate::input::InputFile;
-use crate::jobs::units::instant;
 use crate::jobs::{self, Jobs, Preset, machines};
+use crate::mapped::units::instant;
 use crate::records::{Layout, Records, plain};
 
 pub(super) const FORMAT: Format = Format::of_jobs(
@@ -34,10 +34,16 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let jobs = Jobs::read(reader, &path, &PRESET)?;
     let machines = match table {
         Some(path) if !reader.source.reading.states_machines() => {
-            let file = reader.read(&path)?;
+            let file = reader.read_table(&path)?;
             match by_day(reader, &file, &jobs)? {
-                Some(machines) => machines,
-                None => machines::read(reader, &file, &PRESET)?,
+                Some(machines) => {
+                    file.choice()
+                        .into_iter()
+                        .for_each(|choice| reader.examiner.tell(&file.label, choice));
+                    reader.examiner.tell(&file.label, machines::summary(&machines));
+                    machines
+                }
+                None => jobs::machine_table::read(reader, &file, &PRESET)?,
             }
         }
         table => jobs::machines_of(reader, table.as_deref(), &jobs, &PRESET)?,

@@ -9,7 +9,8 @@ use crate::error::TraceError;
 use crate::format::{Format, Reader};
 use crate::history::History;
 use crate::input::InputFile;
-use crate::jobs::{self, JobRow, Jobs, Preset, units};
+use crate::jobs::{self, JobRow, Jobs, Preset};
+use crate::mapped::units;
 use crate::records::parse_json;
 use crate::submissions::Run;
 
@@ -54,7 +55,7 @@ struct Server {
 
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let (machines, path) = reader.source.machines_and_jobs()?;
-    let file = reader.read(&path)?;
+    let file = reader.read_table(&path)?;
     let jobs = match file.text() {
         Ok(text)
             if is_original(&String::from_utf8_lossy(

@@ -177,7 +177,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
             .map_err(|it| source.error(it))?;
     }
     let mut submissions = Submissions::new(reader.options);
-    of_cluster(source, &mut reader.bare_rows)?
+    of_cluster(reader)?
         .unwrap_or(machines)
         .into_iter()
         .for_each(|it| submissions.add_machine(it, 0));

@@ -30,7 +30,7 @@ use crate::format::{Format, Reader};
 use crate::google_2011::Builder;
 use crate::history::History;
 use crate::input::{Place, Reach, files_in, label};
-use crate::jobs::mapping::Choice;
+use crate::mapped::Choice;
 use crate::records::plain;
 use crate::rules::{Rules, Test};
 use crate::submissions::small;

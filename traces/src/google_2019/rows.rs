@@ -14,7 +14,7 @@ use crate::format::Reader;
 use crate::google_2011::{INCOMPLETE_USAGE, Scale, USAGE_WINDOW_US};
 use crate::history::JobTerms;
 use crate::input::InputFile;
-use crate::jobs::mapping::Choice;
+use crate::mapped::Choice;
 use crate::records::{LIST_SEPARATOR, Layout, Records, Value, items, plain, rounded};
 use crate::rules::{Rules, Test};
 

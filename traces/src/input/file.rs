@@ -103,6 +103,22 @@ impl InputFile {
         workbook::choice(&self.bytes)
     }
 
+    pub(crate) fn is_workbook(&self) -> bool {
+        workbook::is_one(&self.bytes)
+    }
+
+    /// Returns the sheets of a workbook that are not empty, the visible ones first.
+    pub(crate) fn sheets(&self) -> Vec<String> {
+        workbook::sheet_names(&self.bytes)
+    }
+
+    /// Returns a sheet as csv.
+    pub(crate) fn text_of_sheet(&self, sheet: &str) -> Result<Text<'_>, TraceError> {
+        let csv = workbook::as_csv(&self.bytes, Some(sheet))
+            .map_err(|error| self.is(&error.to_string()))?;
+        Ok(Text { bytes: csv.into(), broken_off: None })
+    }
+
     /// Returns the text, as far as it can be unpacked.
     ///
     /// # Errors

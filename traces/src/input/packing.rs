@@ -3,6 +3,7 @@
 use std::io::{self, Cursor, Read};
 
 use flate2::read::MultiGzDecoder;
+use ruzstd::decoding::errors::FrameDecoderError;
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 use zip::ZipArchive;
 
@@ -61,7 +62,7 @@ impl Packing {
             Self::Gzip => read(&mut MultiGzDecoder::new(bytes)),
             Self::Xz => read(&mut lzma_rust2::XzReader::new_mem_limit(bytes, true, XZ_KIB_MAX)),
             Self::Zstandard => read(&mut Frames { frame: None, rest: bytes }),
-            Self::Zip if workbook::is_one(bytes) => read(&mut &workbook::as_csv(bytes)?[..]),
+            Self::Zip if workbook::is_one(bytes) => read(&mut &workbook::as_csv(bytes, None)?[..]),
             Self::Zip => {
                 let damaged =
                     |error| unsupported(format!("a zip archive that cannot be read: {error}"));
@@ -95,6 +96,17 @@ fn only_file<'a>(names: impl Iterator<Item = &'a str>) -> io::Result<String> {
     }
 }
 
+fn frame_error(error: FrameDecoderError) -> io::Error {
+    let FrameDecoderError::WindowSizeTooBig { requested, max } = error else {
+        return io::Error::other(error);
+    };
+    unsupported(format!(
+        "packed with a window of {} MiB, more than the limit of {} MiB: unpack it first (`zstd -d --long=31`)",
+        requested >> 20,
+        max >> 20
+    ))
+}
+
 /// The frames of a Zstandard file, one after the other. The library reads one, and leaves its checksum to the caller.
 struct Frames<'a> {
     frame: Option<StreamingDecoder<&'a [u8], FrameDecoder>>,
@@ -123,7 +135,7 @@ impl Read for Frames<'_> {
                     let skipped = rest.get(u32::from_le_bytes([a, b, c, d]) as usize..);
                     self.rest = skipped.ok_or(io::ErrorKind::UnexpectedEof)?;
                 }
-                _ => self.frame = Some(StreamingDecoder::new(self.rest).map_err(io::Error::other)?),
+                _ => self.frame = Some(StreamingDecoder::new(self.rest).map_err(frame_error)?),
             }
         }
         Ok(0)

@@ -1,4 +1,4 @@
-//! An Excel workbook (.xlsx) as csv: its first visible sheet that is not empty, with a line for each row.
+//! An Excel workbook (.xlsx) as csv: one sheet, with a line for each row.
 
 use std::fmt::Write as _;
 use std::io::{self, Cursor, Read};
@@ -65,17 +65,24 @@ fn sheets(workbook: &mut Workbook<'_>) -> Result<Vec<String>, XlsxError> {
     Ok(names)
 }
 
-/// Says which sheet is read, if a file is a workbook of several.
+/// Returns the names of the sheets that have a value; none if the file is no sound workbook.
+pub(super) fn sheet_names(bytes: &[u8]) -> Vec<String> {
+    let workbook = is_one(bytes).then(|| open(bytes).ok()).flatten();
+    workbook.and_then(|mut workbook| sheets(&mut workbook).ok()).unwrap_or_default()
+}
+
+/// Says that the first sheet is read, if a file is a workbook of several.
 pub(super) fn choice(bytes: &[u8]) -> Option<String> {
-    let names = sheets(&mut open(is_one(bytes).then_some(bytes)?).ok()?).ok()?;
-    let names: Vec<String> = names.iter().map(|it| quoted(it)).collect();
+    let names: Vec<String> = sheet_names(bytes).iter().map(|it| quoted(it)).collect();
     let (first, others) = names.split_first().filter(|it| !it.1.is_empty())?;
     Some(format!("the sheet {first} is read, and not {}", others.join(", ")))
 }
 
-pub(super) fn as_csv(bytes: &[u8]) -> io::Result<Vec<u8>> {
+/// Converts the named sheet, or else the first visible one that is not empty.
+pub(super) fn as_csv(bytes: &[u8], sheet: Option<&str>) -> io::Result<Vec<u8>> {
     let mut workbook = open(bytes)?;
-    let Some(name) = sheets(&mut workbook).map_err(damaged)?.into_iter().next() else {
+    let mut names = sheets(&mut workbook).map_err(damaged)?.into_iter();
+    let Some(name) = names.find(|name| sheet.is_none_or(|sheet| sheet == name)) else {
         return Ok(Vec::new());
     };
     let mut cells = workbook.worksheet_cells_reader(&name).map_err(damaged)?;
@@ -175,7 +182,7 @@ mod tests {
             ("xl/worksheets/2.xml", &with(jobs)),
             ("xl/worksheets/3.xml", &with(jobs)),
         ]);
-        let csv = String::from_utf8(as_csv(&bytes).unwrap()).unwrap();
+        let csv = String::from_utf8(as_csv(&bytes, None).unwrap()).unwrap();
         assert_eq!(csv, ",,\n\"a \"\"b\"\"\",,0.5\n2025-03-01T09:00:00.000,30:00:00.000,\n");
         assert_eq!(choice(&bytes).unwrap(), r#"the sheet "jobs" is read, and not "more""#);
     }

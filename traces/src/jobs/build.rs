@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use cell::{Band, DomainKind, Job, Machine, MilliCpu, Spread, Task, UserId};
 
+use super::gigabytes::{self, Request};
 use super::machines::Room;
 use super::read::{JobRow, Jobs, priority_of};
 use super::rooms::Rooms;
 use super::span::{self, Parts};
 use crate::batch_log::ServiceRow;
 use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
+use crate::error::{TraceError, quoted};
 use crate::format::{Parents, Reader};
 use crate::history::{Arrival, BatchLog, History, Start};
 use crate::speeds::{Profile, WorkUnit};
@@ -21,6 +22,9 @@ pub(super) const DAY_US: u64 = 86_400_000_000;
 
 /// Times from this on are dates: it is in 1985, and no trace lasts fifteen years.
 pub(crate) const DATE_US_MIN: u64 = 500_000_000_000_000;
+
+const NO_SUCH_GPUS: &str = "jobs that ask for a GPU type which none of their machines has, left out unless you add --columns gpu-type=-";
+const DIVIDED_EVENLY: &str = "jobs on parts of several nodes, whose cores are divided evenly although the recorded schedule may have differed";
 
 /// What the machines have.
 #[derive(Clone, Copy)]
@@ -66,7 +70,24 @@ pub(crate) fn build(
             format!("the machines have GPUs, but no job asks for one; {}", jobs.gpu_advice),
         );
     }
+    let remedy = match &reader.source.reading {
+        reading if reading.catalogue.is_some() => gigabytes::remedy_for("catalogue."),
+        reading if reading.cluster.is_empty() => gigabytes::remedy_for("machine."),
+        _ => "write Gi in --cluster".to_owned(),
+    };
+    let requests = jobs.rows.iter().filter_map(|job| {
+        let nodes = u64::from(job.nodes.max(1));
+        Some(Request {
+            job: &job.name,
+            milli_cpu: job.milli_cpu.unwrap_or(0) / nodes,
+            bytes: job.ram? / nodes,
+        })
+    });
+    if let Some(warning) = gigabytes::near_misses(machines.iter(), requests, &remedy) {
+        examiner.tell(&jobs.file, warning);
+    }
     let origin_us = set_clock(&jobs, examiner);
+    super::mixed_nodes::divide(&mut machines, &jobs, examiner);
     let rooms = Rooms::of(&mut machines, &mut jobs, examiner);
     let dependencies = dependencies(&jobs, examiner)?;
     if dependencies.is_empty() {
@@ -89,7 +110,21 @@ pub(crate) fn build(
     for (at, job) in jobs.rows.iter().enumerate() {
         let mut remark = |kind, rows| jobs.remark(examiner, kind, rows, job);
         let Some(room) = rooms.get(job) else {
-            remark(FindingKind::OrphanConstraint, "jobs of partitions without machines, left out");
+            match &job.gpu_type {
+                Some(name) => {
+                    let detail = || format!("job {} for {}", job.name, quoted(name));
+                    examiner.remark(
+                        FindingKind::OrphanConstraint,
+                        NO_SUCH_GPUS,
+                        &jobs.place(job),
+                        detail,
+                    );
+                }
+                None => remark(
+                    FindingKind::OrphanConstraint,
+                    "jobs of partitions without machines, left out",
+                ),
+            }
             continue;
         };
         if !submissions.is_in_time(earliest_us[at]) {
@@ -124,7 +159,11 @@ pub(crate) fn build(
                 "jobs without a run time, taken to run as long as others",
             );
         }
-        let [(count, _), (more, _)] = parts(job, room, has, jobs.spans);
+        let [(count, _), (more, [milli_cpu, ..])] = parts(job, room, has, jobs.spans);
+        let fills_nodes = || room.sizes.iter().any(|(size, _)| size.cpu.0 == milli_cpu);
+        if job.nodes > 1 && job.hosts > 0 && job.milli_gpu == 0 && !fills_nodes() {
+            remark(FindingKind::SplitJob, DIVIDED_EVENLY);
+        }
         if count + more > u64::from(job.nodes) {
             remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
         }
@@ -142,6 +181,19 @@ pub(crate) fn build(
         submissions.check_room(task_count).map_err(|it| jobs.place(job).field("tasks", it))?;
         kept.push(at);
     }
+    if kept.is_empty()
+        && let Some((job, name)) = jobs
+            .rows
+            .iter()
+            .filter(|job| rooms.get(job).is_none())
+            .find_map(|job| Some((job, job.gpu_type.as_ref()?)))
+    {
+        let problem = format!(
+            "no machine has {}, and no job is left; to ignore the types, add --columns gpu-type=-",
+            quoted(name)
+        );
+        return Err(jobs.place(job).field("gpu-type", problem));
+    }
     submissions.reserve(task_count).map_err(|problem| reader.source.error(problem))?;
     submissions.cell.users = std::mem::take(&mut jobs.users.all).into();
     // The first row of a service gives it its place and its id.
@@ -156,7 +208,7 @@ pub(crate) fn build(
         let job = &jobs.rows[at];
         (
             leaders[at],
-            (job.partition, job.features),
+            (job.partition, job.features, &job.gpu_type),
             job.per_machine,
             job.priority,
             job.milli_gpu > 0 && !job.is_component,
@@ -231,7 +283,7 @@ pub(crate) fn build(
             user: UserId(first.user),
             priority: first.priority,
             constraints: room(first).constraints.clone(),
-            different_machines: first.nodes > 1 && !first.is_component,
+            different_machines: keeps_parts_apart(first, room(first), has),
             spread: max_per_domain.map_or(Vec::new(), |_| {
                 vec![Spread { domain: DomainKind::Machine, max_per_domain }]
             }),
@@ -279,13 +331,31 @@ fn is_gang(job: &JobRow, part_count: u64) -> bool {
         || (part_count > 1 || job.tasks > 1) && job.is_gang.unwrap_or(part_count > 1)
 }
 
-fn parts(job: &JobRow, room: &Room, has: Has, spans: bool) -> Parts {
+fn amounts(job: &JobRow, has: Has) -> span::Amounts {
     let by_gpus =
         if job.milli_gpu > 0 || !has.cpu { job.milli_gpu } else { 1000 * u64::from(job.nodes) };
     let cpu = job.milli_cpu.filter(|_| has.cpu).unwrap_or(by_gpus);
-    let amounts = [cpu, job.ram.filter(|_| has.ram).unwrap_or(0), job.milli_gpu, job.disk];
+    [cpu, job.ram.filter(|_| has.ram).unwrap_or(0), job.milli_gpu, job.disk]
+}
+
+/// Whether each part of a job needs a node of its own.
+fn keeps_parts_apart(job: &JobRow, room: &Room, has: Has) -> bool {
+    let node_count = u64::from(job.nodes);
+    let uneven = || span::on_unequal_nodes(amounts(job, has), node_count, &room.sizes);
+    node_count > 1
+        && !job.is_component
+        && uneven().is_none_or(|[(large_count, _), (small_count, _)]| {
+            large_count + small_count == node_count
+        })
+}
+
+fn parts(job: &JobRow, room: &Room, has: Has, spans: bool) -> Parts {
+    let amounts = amounts(job, has);
     if job.nodes > 1 {
         let parts = span::evenly(amounts, job.nodes.into());
+        if let Some(uneven) = span::on_unequal_nodes(amounts, job.nodes.into(), &room.sizes) {
+            return uneven;
+        }
         let fits =
             |(count, part): &(u64, _)| *count == 0 || span::by_nodes(*part, &room.sizes)[1].0 == 0;
         // The nodes of --cluster may be smaller than the recorded ones.

@@ -5,10 +5,11 @@
 //! `--columns` names the column.
 
 use super::fields::ELIGIBLE;
-use super::mapping::Mapping;
-use super::read::{JobRow, Jobs, needs_order};
+use super::read::{JobRow, Jobs};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
+use crate::mapped::mapping::Mapping;
+use crate::mapped::needs_order;
 use crate::records::Records;
 use crate::submissions::Run;
 

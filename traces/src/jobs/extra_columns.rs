@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde::{Deserialize, Serialize};
 
 use super::read::JobRow;
-use super::units::{self, DateOrder};
 use crate::batch_log::original_job;
 use crate::events::TaskKey;
+use crate::mapped::units::{self, DateOrder};
 use crate::records::{LIST_SEPARATOR, Records, Value};
 
 /// Whole numbers from here on lose digits as floats. They are ids, and are kept as text.

@@ -1,60 +1,67 @@
 //! The fields of a table of jobs, with the usual names of their columns.
 
-use super::mapping::Field;
-use super::units::Kind;
+use crate::mapped::units::Kind;
+use crate::mapped::{Field, Schema};
 
-const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
-    Field { name, kind, usual }
-}
+pub(crate) const SCHEMA: Schema = Schema {
+    prefix: "",
+    fields: FIELDS,
+    required: &[&[SUBMIT, START], &[DURATION, END, STEPS]],
+    summed: &[DURATION],
+    is_inventory: false,
+    layouts: &[],
+};
 
 pub(crate) const FIELDS: &[Field] = &[
-    field("id", Kind::Text, "jobid id job jobname name vmid taskid"),
-    field(
+    Field::new("id", Kind::Text, "jobid id job jobname name vmid taskid"),
+    Field::new(
         "submit",
         Kind::Instant,
         "submit submittime submissiontime submittedtime submitted submittedat subtime arrival \
          arrivaltime created createdat creationtime timestamp",
-    ),
-    field(
+    ).suggested_by("submit submitted submission arrival arrived queued created"),
+    Field::new(
         "duration",
         Kind::Duration,
         "duration runtime elapsed elapsedtime elapsedraw executiontime lifetime",
-    ),
-    field("start", Kind::Instant, "start starttime startingtime started startedat"),
-    field("end", Kind::Instant, "end endtime finish finishtime finished finishedat ended"),
-    field(
+    ).suggested_by("duration runtime elapsed wallclockused =length"),
+    Field::new("start", Kind::Instant, "start starttime startingtime started startedat"),
+    Field::new("end", Kind::Instant, "end endtime finish finishtime finished finishedat ended"),
+    Field::new(
         "cpu",
         Kind::Devices,
         "cpu cpus cores ncpus numcpus numcpu cpunum cpucount cpucores cpurequest requestedcpu vcpus \
          alloccpus processors procs requestednumberofresources requestednumberofprocessors",
-    ),
-    field("ram", Kind::Bytes, "ram memory mem memoryrequest requestedmemory reqmem"),
-    field(
+    ).suggested_by("cpu cpus core cores vcpu vcpus ncpu ncores processors procs nprocs slots"),
+    Field::new("ram", Kind::Bytes, "ram memory mem memoryrequest requestedmemory reqmem").suggested_by("ram mem memory"),
+    Field::new(
         "gpu",
         Kind::Devices,
         "gpu gpus ngpus numgpus numgpu gpunum gpucount gpurequest requestedgpus",
-    ),
-    field("disk", Kind::Bytes, "disk diskrequest"),
-    field("tasks", Kind::Count, "tasks numtasks taskcount instances replicas workers workernum"),
-    field("nodes", Kind::Count, "nodes nnodes numnodes nodenum nodecount"),
-    field("gang", Kind::Text, "gang isgang"),
-    field("user", Kind::Text, "user username userid owner"),
-    field("priority", Kind::Text, "priority"),
-    field("requested", Kind::Duration, "requestedtime timelimit walltime estimate requested"),
-    field("partition", Kind::Text, "partition vc virtualcluster"),
-    field("after", Kind::Text, "after dependencies dependson dependency deps parents"),
-    field("state", Kind::Text, "state status finalstate jobstate"),
-    field("service", Kind::Text, "service"),
-    field("per-machine", Kind::Count, "maxpermachine"),
-    field("eligible", Kind::Instant, "eligible eligibletime timeeligible"),
-    field("hosts", Kind::Text, "nodelist hostlist"),
-    field("account", Kind::Text, "account"),
-    field("features", Kind::Text, "features constraints"),
-    field("kind", Kind::Text, "kind model"),
-    field("steps", Kind::Count, "steps"),
+    ).suggested_by("gpu gpus ngpu accelerators"),
+    Field::new("disk", Kind::Bytes, "disk diskrequest").suggested_by("disk"),
+    Field::new("tasks", Kind::Count, "tasks numtasks taskcount instances replicas workers workernum"),
+    Field::new("nodes", Kind::Count, "nodes nnodes numnodes nodenum nodecount").suggested_by("nodes hosts"),
+    Field::new("gang", Kind::Text, "gang isgang"),
+    Field::new("user", Kind::Text, "user username userid owner").suggested_by("user"),
+    Field::new("priority", Kind::Text, "priority"),
+    Field::new("requested", Kind::Duration, "requestedtime timelimit walltime estimate requested").suggested_by("wallclockreq walltimereq reqwalltime requestedwalltime timelimit reqtime"),
+    Field::new("partition", Kind::Text, "partition vc virtualcluster").suggested_by("partition"),
+    Field::new("after", Kind::Text, "after dependencies dependson dependency deps parents"),
+    Field::new("state", Kind::Text, "state status finalstate jobstate"),
+    Field::new("service", Kind::Text, "service"),
+    Field::new("per-machine", Kind::Count, "maxpermachine"),
+    Field::new("eligible", Kind::Instant, "eligible eligibletime timeeligible"),
+    Field::new("hosts", Kind::Text, "nodelist hostlist"),
+    Field::new("account", Kind::Text, "account"),
+    Field::new("features", Kind::Text, "features constraints"),
+    Field::new("kind", Kind::Text, "kind model"),
+    Field::new("steps", Kind::Count, "steps"),
     // They make a job a gang, so a table that has always had such columns must ask for it.
-    field("min-tasks", Kind::Count, ""),
-    field("max-tasks", Kind::Count, ""),
+    Field::new("min-tasks", Kind::Count, ""),
+    Field::new("max-tasks", Kind::Count, ""),
+// A column `gpu_type` may as well say what the job was given.
+Field::new("gpu-type", Kind::Text, "").suggested_by("gputype gpumodel gpuspec"),
 ];
 pub(super) const ID: usize = 0;
 pub(super) const SUBMIT: usize = 1;
@@ -84,6 +91,7 @@ pub(super) const KIND: usize = 24;
 pub(super) const STEPS: usize = 25;
 pub(super) const MIN_TASKS: usize = 26;
 pub(super) const MAX_TASKS: usize = 27;
+pub(super) const GPU_TYPE: usize = 28;
 
 /// Fields that have a default, each with what is said about the rows that leave it empty.
 pub(super) const DEFAULTS: [(usize, &str); 6] = [

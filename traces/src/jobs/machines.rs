@@ -1,25 +1,18 @@
-//! The machines for a table of jobs: from `--cluster`, or from a table of their own.
+//! The machines for a table of jobs: their partitions, and the option `--cluster`.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::GPU_DEVICE_COUNT_MAX;
 use cell::queue::PARTITION_PREFIX;
 use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
 
-use super::features;
-use super::mapping::{Field, Mapping, is_known};
 use super::offer::{self, Offer, add_spare};
-use super::preset::Preset;
-use super::read::choices;
-use super::units::Kind;
+use super::{features, gpu_types};
 use crate::catalogue::Catalogue;
-use crate::doctor::FindingKind;
 use crate::error::TraceError;
 use crate::format::Reader;
-use crate::input::InputFile;
+use crate::mapped::TableOptions;
 use crate::reading::MachineForm;
-use crate::records::{Layout, Records, items};
 use crate::source::Source;
 
 /// Most machines. Our own limit, so that a slip of the pen does not fill the memory.
@@ -28,51 +21,6 @@ pub(crate) const COUNT_MAX: u64 = 1_000_000;
 /// The value of `--cluster` that takes the machines from the jobs, and the words of an error that proposes it.
 pub(crate) const INFER: &str = "infer";
 pub(crate) const PROPOSAL: &str = "take these with --cluster infer";
-
-const fn field(name: &'static str, kind: Kind, usual: &'static str) -> Field {
-    Field { name, kind, usual }
-}
-
-pub(crate) const FIELDS: &[Field] = &[
-    field(
-        "machine.name",
-        Kind::Text,
-        "name machine machineid node nodename nodelist hostname host sn id",
-    ),
-    field("machine.cpu", Kind::Devices, "cpu cpus cores ncpus numcpus cpunum cpucount vcpus"),
-    field("machine.ram", Kind::Bytes, "ram memory mem"),
-    field(
-        "machine.gpu",
-        Kind::Devices,
-        "gpu gpus numgpus gpunum gpucount numberofgpus gpucapacitynum",
-    ),
-    field("machine.disk", Kind::Bytes, "disk"),
-    field("machine.count", Kind::Count, "count num nodes nodenum machines"),
-    field("machine.partition", Kind::Text, "partition partitions vc virtualcluster"),
-    field("machine.rack", Kind::Text, "rack"),
-    field("machine.gres", Kind::Text, "gres"),
-    field("machine.features", Kind::Text, "features feature availfeatures availablefeatures"),
-    field("machine.type", Kind::Text, "machinetype type instancetype gputype"),
-    field("machine.price", Kind::Text, "price priceperhour hourlyprice"),
-    field("machine.boot", Kind::Text, "boot boots bootdelay"),
-    field("machine.idle", Kind::Text, "idlepower idlew idlewatts idle"),
-    field("machine.peak", Kind::Text, "peakpower peakw peakwatts peak"),
-    field("machine.spot", Kind::Text, "spot"),
-    field("machine.max", Kind::Text, "max maxcount"),
-];
-const NAME: usize = 0;
-const CPU: usize = 1;
-const RAM: usize = 2;
-const GPU: usize = 3;
-const DISK: usize = 4;
-const COUNT: usize = 5;
-const PARTITION: usize = 6;
-const RACK: usize = 7;
-const GRES: usize = 8;
-const FEATURES: usize = 9;
-const TYPE: usize = 10;
-/// The first of [`offer::KEYS`].
-const TERMS: usize = 11;
 
 pub(crate) fn set_type(machine: &mut Machine, name: &str) {
     machine.attributes.insert(Machine::TYPE_ATTRIBUTES[0].to_owned(), name.to_owned());
@@ -139,11 +87,11 @@ impl<'a> Partitions<'a> {
     /// Returns the room of a partition; `None` if it has no machines. One that no machine names has the machines
     /// without a partition, and a job without one has all.
     pub(crate) fn room(&self, partition: &str) -> Option<Room> {
-        self.room_with(partition, None)
+        self.room_with(partition, &[])
     }
 
-    /// Does the same for those of its machines that meet a constraint.
-    pub(super) fn room_with(&self, partition: &str, more: Option<Constraint>) -> Option<Room> {
+    /// Does the same for those of its machines that meet some constraints.
+    pub(super) fn room_with(&self, partition: &str, more: &[&Constraint]) -> Option<Room> {
         let rule = |name: &str, predicate| Constraint {
             attribute: format!("{PARTITION_PREFIX}{name}"),
             predicate,
@@ -163,10 +111,10 @@ impl<'a> Partitions<'a> {
                 (rules.collect(), self.members.get("")?.clone())
             }
         };
-        if let Some(more) = more {
+        for &more in more {
             machines.retain(|it| more.holds(&it.attributes));
             machines.first()?;
-            constraints.push(more);
+            constraints.push(more.clone());
         }
         let mut sizes: BTreeMap<&Capacity, u64> = BTreeMap::new();
         for run in machines.chunk_by(|a, b| a.capacity == b.capacity) {
@@ -222,14 +170,12 @@ pub(super) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result
     Ok(())
 }
 
-const CLUSTER_FORM: &str = "write COUNT:cpu=C,ram=R,gpu=G, optionally with disk=, type=, partition=, feature=, price=, \
+const CLUSTER_FORM: &str = "write COUNT:cpu=C,ram=R,gpu=G, optionally with disk=, type=, gpu-type=, partition=, feature=, price=, \
     idle=, peak=, max=, boot= and spot=";
 
 /// Returns the machines of `--cluster` and `--catalogue`; `None` if neither is given. Notes the rows that it leaves bare.
-pub(crate) fn of_cluster(
-    source: &Source<'_>,
-    bare_rows: &mut Vec<Range<usize>>,
-) -> Result<Option<Vec<Machine>>, TraceError> {
+pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>, TraceError> {
+    let source = reader.source;
     let mut groups: Vec<(u64, Machine, Offer)> = Vec::new();
     for option in &source.reading.cluster {
         let wrong = |problem: &str| source.error(format!("--cluster {option}: {problem}"));
@@ -267,6 +213,7 @@ pub(crate) fn of_cluster(
                 }
                 "partition" => join_partition(machine, value.trim()),
                 "type" => set_type(machine, value.trim()),
+                "gpu-type" => gpu_types::add(machine, value.trim()),
                 "feature" => features::add(machine, value.trim()),
                 key if offer::KEYS.contains(&key) => {
                     offer.set(key, value).map_err(|it| wrong(&format!("{part} {it}")))?
@@ -286,145 +233,19 @@ pub(crate) fn of_cluster(
         added.map_err(|problem| source.error(format!("--cluster {problem}")))?;
     }
     if let Some(path) = &source.reading.catalogue {
-        let catalogue = Catalogue::read(path)?;
+        let catalogue =
+            Catalogue::read_with(path, &TableOptions::of(source.given, reader.examiner.options()))?;
         // Readers look for partitions and features on every machine, and `--slurm-conf` can add features.
         let listed = catalogue.types.iter().map(|listed| &listed.machine);
         let needs_attributes = source.reading.slurm_conf.is_some()
+            || reader.has_gpu_types
             || machines.iter().chain(listed).any(has_partition_or_feature);
         let form =
             if needs_attributes { MachineForm::Complete } else { source.reading.machine_form };
-        *bare_rows =
+        reader.bare_rows =
             catalogue.add_to(&mut machines, form).map_err(|problem| source.error(problem))?;
     }
     Ok(source.reading.states_machines().then_some(machines))
-}
-
-/// Reads a table with a row for each machine, or for each kind with its number.
-pub(crate) fn read(
-    reader: &mut Reader<'_>,
-    file: &InputFile,
-    preset: &Preset,
-) -> Result<Vec<Machine>, TraceError> {
-    let (user, own) = (choices(reader)?, preset.choices());
-    let is_known = |name: &str| is_known(FIELDS, &user, name);
-    let mut records = Records::open(file, &Layout { is_known: &is_known, without_header: &[] })?;
-    let mapping = Mapping::find(FIELDS, &mut records, (&user, &own), None)?;
-    let has_size = [CPU, GPU, GRES].into_iter().any(|field| mapping.has(field));
-    if !has_size && (preset.gpus_of_a_node == 0 || !mapping.has(COUNT)) {
-        return Err(records.lacks("cpu", "; name it with --columns machine.cpu=COLUMN"));
-    }
-    reader.examiner.tell(&file.label, format!("columns {}", mapping.written(&records)));
-    records.report_unread(&mut reader.examiner);
-    let mut machines: Vec<Machine> = Vec::new();
-    let mut position_of: BTreeMap<String, std::ops::Range<usize>> = BTreeMap::new();
-    records.for_each(&mut reader.examiner, |records, examiner| {
-        let wrong = |field, problem: String| mapping.error(records, field, &problem);
-        let gpus = if has_size { 0 } else { preset.gpus_of_a_node };
-        let (mut machine, count) = row(records, &mapping, gpus)?;
-        let count = count.unwrap_or(1);
-        // Tables that are older than these fields may mean something else by their columns.
-        let most = terms(records, &mapping, &mut machine, count, false).unwrap_or_else(|error| {
-            let rows = "machines with a wrong term, read without any price, power or `max`";
-            examiner
-                .remark(FindingKind::MissingValue, rows, &records.place(), || error.to_string());
-            None
-        });
-        let gpus = machine.capacity.gpu_count;
-        let (parts, capacity) = divided(machine.capacity);
-        machine.capacity = capacity;
-        let is_named = count == 1 && most.is_none() && !machine.name.is_empty();
-        if let Some(known) = position_of.get(&machine.name).filter(|_| is_named) {
-            // `sinfo` lists a node once for each of its partitions.
-            let known = &mut machines[known.clone()];
-            if !mapping.has(PARTITION) || known[0].capacity != machine.capacity {
-                return Err(wrong(NAME, "is there twice".to_owned()));
-            }
-            known.iter_mut().for_each(|it| it.attributes.extend(machine.attributes.clone()));
-            return Ok(());
-        }
-        if parts > 1 {
-            let rows = "nodes with more GPUs than a machine may have, divided into equal machines";
-            let detail =
-                || format!("{gpus} GPUs become {parts} times {}", machine.capacity.gpu_count);
-            examiner.remark(FindingKind::ClippedValue, rows, &records.place(), detail);
-        }
-        let (first, name) = (machines.len(), machine.name.clone());
-        match is_named && parts == 1 {
-            true => machines.push(machine),
-            false => add_alike(&mut machines, count.saturating_mul(parts), &machine)
-                .and_then(|()| {
-                    add_spare(
-                        &mut machines,
-                        most.map_or(0, |it| it - count).saturating_mul(parts),
-                        &machine,
-                    )
-                })
-                .map_err(|it| wrong(most.map_or(COUNT, |_| TERMS + 5), it))?,
-        }
-        position_of.extend(is_named.then_some((name, first..machines.len())));
-        Ok(())
-    })?;
-    Ok(machines)
-}
-
-/// Reads a row of a table or of a catalogue: the machine, and how many there are.
-pub(crate) fn row(
-    records: &Records<'_>,
-    mapping: &Mapping,
-    usual_gpus: u32,
-) -> Result<(Machine, Option<u64>), TraceError> {
-    let amount = |field| mapping.amount(records, field);
-    let wrong = |field, problem: String| mapping.error(records, field, &problem);
-    let stated = |field| match amount(field)? {
-        None if mapping.has(field) => Err(wrong(field, "is empty".to_owned())),
-        amount => Ok(amount.unwrap_or(0)),
-    };
-    let gpus = match (amount(GPU)?, mapping.text(records, GRES)) {
-        (Some(milli), _) if milli % 1000 != 0 => Err("is not a whole number".to_owned()),
-        (Some(milli), _) => gpus_of_a_node(milli / 1000),
-        (None, Some(gres)) => gpus_of_a_node(gpus_in(&gres)),
-        (None, None) => Ok(usual_gpus),
-    };
-    let mut machine = Machine {
-        name: mapping.name(records, NAME).unwrap_or_default().into_owned(),
-        capacity: Capacity {
-            cpu: MilliCpu(stated(CPU)?),
-            ram: Bytes(stated(RAM)?),
-            disk: amount(DISK)?.map(Bytes),
-            gpu_count: gpus.map_err(|it| wrong(if mapping.has(GPU) { GPU } else { GRES }, it))?,
-        },
-        rack: mapping.text(records, RACK).map(Into::into),
-        ..Machine::default()
-    };
-    // `sinfo` marks the default partition with a star.
-    let partitions = mapping.text(records, PARTITION).unwrap_or_default();
-    items(&partitions).for_each(|it| join_partition(&mut machine, it.trim_end_matches('*')));
-    mapping.name(records, TYPE).iter().for_each(|it| set_type(&mut machine, it));
-    let listed = mapping.text(records, FEATURES).unwrap_or_default();
-    items(&listed).for_each(|it| features::add(&mut machine, it));
-    Ok((machine, amount(COUNT)?))
-}
-
-/// Gives that machine its terms, and returns how many there can be.
-pub(crate) fn terms(
-    records: &Records<'_>,
-    mapping: &Mapping,
-    machine: &mut Machine,
-    count: u64,
-    is_listed: bool,
-) -> Result<Option<u64>, TraceError> {
-    let mut offer = Offer::default();
-    for (field, key) in (TERMS..).zip(offer::KEYS) {
-        let number =
-            records.as_number(mapping.value(records, field)).map(|it| it.to_string().into());
-        if let Some(text) = number.or_else(|| mapping.text(records, field)) {
-            offer.set(key, &text).map_err(|it| mapping.error(records, field, it))?;
-        }
-    }
-    offer
-        .apply(machine, count, is_listed)
-        .map_err(|(key, problem)| records.place().field(key, problem))?;
-    Ok(offer.most)
 }
 
 /// Checks the GPUs of a node in a table. Our own limit is 16 devices in 16 instances each.
@@ -435,8 +256,39 @@ pub(crate) fn gpus_of_a_node(count: u64) -> Result<u32, String> {
         .ok_or_else(|| "is more than 256 GPUs in one node".to_owned())
 }
 
-/// Counts the GPUs in Slurm's generic resources, such as `gpu:a100:4(S:0-1),gpu:t4:1`.
-pub(crate) fn gpus_in(gres: &str) -> u64 {
-    let gpus = gres.split(',').filter_map(|it| it.trim().strip_prefix("gpu:")?.split('(').next());
-    gpus.filter_map(|it| it.rsplit(':').next()?.parse::<u32>().ok()).map(u64::from).sum()
+/// Says how many machines, cores, GiB and GPUs there are, without the machines that are yet to be rented.
+pub(crate) fn summary(machines: &[Machine]) -> String {
+    let present: Vec<&Capacity> = machines
+        .iter()
+        .filter(|machine| !machine.terms().is_spare)
+        .map(|machine| &machine.capacity)
+        .collect();
+    let total = |amount: fn(&Capacity) -> u64, unit: f64| {
+        let sum = present.iter().fold(0.0, |sum, size| sum + amount(size) as f64);
+        (sum / unit * 10.0).round() / 10.0
+    };
+    let counted = |count: f64, noun: &str| {
+        format!("{count} {noun}{}", if matches!(count, 1.0) { "" } else { "s" })
+    };
+    let mut summary = format!(
+        "in total {} with {}, {} and {}",
+        counted(present.len() as f64, "machine"),
+        match total(|size| size.cpu.0, 1e3) {
+            0.0 => "no stated cores".to_owned(),
+            cores => counted(cores, "core"),
+        },
+        match total(|size| size.ram.0, f64::from(1 << 30)) {
+            0.0 => "no stated memory".to_owned(),
+            gib => format!("{gib} GiB of memory"),
+        },
+        counted(total(|size| size.gpu_count.into(), 1.0), "GPU"),
+    );
+    let types: BTreeSet<&str> = machines.iter().flat_map(gpu_types::of).collect();
+    if !types.is_empty() {
+        summary += &format!(" ({})", Vec::from_iter(types).join(", "));
+    }
+    if machines.len() > present.len() {
+        summary += &format!(", and {} more for rent", machines.len() - present.len());
+    }
+    summary
 }

@@ -3,12 +3,14 @@
 //! In: a table of jobs, and a table of machines or `--cluster`. Out: a [`History`]. Named formats are
 //! [`Preset`]s of this reader.
 //!
-//! - `fields`, `units`, `mapping`: find the columns, and read their values. `preset`: what a named format adds.
+//! - `fields`: the columns. `preset`: what a named format adds.
 //! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
 //! - `eligible`: delays the jobs that entered the queue after their submission.
 //! - `extra_columns`: the columns that only users' policies and metrics read.
-//! - `machines`: the machines. `infer` finds them from the jobs. `offer`: their prices and other terms.
-//! - `rooms`: which of them a job may use, by its partition and its `features`.
+//! - `machines`: the machines. `machine_table` reads them, and `infer` finds them from the jobs.
+//!   `offer`: their prices and other terms.
+//! - `rooms`: which of them a job may use, by its partition, its `features` and its type of GPU (`gpu_types`, `mixed_nodes`).
+//! - `gigabytes`: warns of jobs that miss a machine size only because a GB is less than a GiB.
 //! - `build`: makes tasks of the jobs, and the history.
 //! - `span`: divides a job among nodes.
 
@@ -17,9 +19,13 @@ mod eligible;
 pub(crate) mod extra_columns;
 pub(crate) mod features;
 pub(crate) mod fields;
+pub(crate) mod gigabytes;
+pub(crate) mod gpu_types;
 pub(crate) mod infer;
+pub(crate) mod machine_table;
 pub(crate) mod machines;
-pub(crate) mod mapping;
+
+mod mixed_nodes;
 pub(crate) mod offer;
 mod plausibility;
 mod preset;
@@ -28,7 +34,6 @@ mod rooms;
 mod span;
 #[cfg(test)]
 mod tests;
-pub(crate) mod units;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -58,6 +63,7 @@ pub(crate) fn machines_of(
     jobs: &Jobs,
     preset: &Preset,
 ) -> Result<Vec<Machine>, TraceError> {
+    reader.has_gpu_types = jobs.rows.iter().any(|job| job.gpu_type.is_some());
     let (source, nodes) = (reader.source, std::mem::take(&mut reader.slurm_nodes));
     let Some(conf) = source.reading.slurm_conf.as_ref().filter(|_| !nodes.is_empty()) else {
         return stated(reader, table, jobs, preset);
@@ -69,14 +75,25 @@ pub(crate) fn machines_of(
             .try_for_each(|it| machines::add_node(&mut all, it))
             .map_err(|it| source.error(it))?;
         reader.examiner.tell(conf, format!("its {count} nodes are read as {} machines", all.len()));
+        reader.examiner.tell(conf, machines::summary(&all));
         return Ok(all);
     }
     let mut all = stated(reader, table, jobs, preset)?;
     let by_name: BTreeMap<&str, &Machine> = nodes.iter().map(|it| (&*it.name, it)).collect();
     let known = all.iter_mut().filter_map(|it| Some((*by_name.get(&*it.name)?, it)));
-    let count = known.map(|(node, machine)| features::copy(node, machine)).count();
+    let count = known
+        .map(|(node, machine)| {
+            features::copy(node, machine);
+            gpu_types::of(node).for_each(|name| gpu_types::add(machine, name));
+        })
+        .count();
+    let and_types = if nodes.iter().any(|node| gpu_types::of(node).next().is_some()) {
+        " and GPU types"
+    } else {
+        ""
+    };
     let said = format!(
-        "of its nodes only the features are read, for the {count} machines that have their names"
+        "of its nodes only the features{and_types} are read, for the {count} machines that have their names"
     );
     reader.examiner.tell(conf, said);
     Ok(all)
@@ -111,13 +128,13 @@ fn stated(
             .tell(&jobs.file, format!("the cluster is inferred from {by}, and {doubt}: {written}"));
         return Ok(inferred.machines);
     }
-    match (table, machines::of_cluster(source, &mut reader.bare_rows)?) {
+    match (table, machines::of_cluster(reader)?) {
         (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error("name a table of machines or --catalogue, not both; its rows with a `max` are for rent")),
         (Some(_), Some(_)) => Err(source.error("name a table of machines or --cluster, not both")),
         (Some(table), None) => {
- let file = reader.read(table)?;
- machines::read(reader, &file, preset)
- }
+            let file = reader.read_table(table)?;
+            machine_table::read(reader, &file, preset)
+        }
         (None, Some(machines)) => Ok(machines),
         (None, None) => Err(match Inferred::of(jobs) {
             Ok(inferred) if !inferred.is_least => source.error(format!(

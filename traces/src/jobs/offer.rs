@@ -4,7 +4,7 @@ use cell::Machine;
 use cell::cost::Terms;
 
 use super::machines::add_alike;
-use super::units;
+use crate::mapped::units;
 
 /// The keys of `--cluster`, in the order of their fields in a table.
 pub(super) const KEYS: [&str; 6] = ["price", "boot", "idle", "peak", "spot", "max"];

@@ -4,6 +4,7 @@ use super::build::{DATE_US_MIN, DAY_US};
 use super::preset::Extra;
 use super::read::{JobRow, Jobs};
 use crate::doctor::{Examiner, FindingKind};
+use crate::mapped::{look_like_day_numbers, pasteable};
 use crate::submissions::Run;
 
 const SECOND_US: u64 = 1_000_000;
@@ -13,9 +14,11 @@ const HOUR_US: u64 = 3600 * SECOND_US;
 #[derive(Debug, Default)]
 pub(super) struct Columns {
     pub(super) has_ids: bool,
-    /// The field and the column of the arrivals, if nothing states their unit.
-    pub(super) bare_submit: Option<(&'static str, String)>,
+    /// What to say if the arrivals look like day numbers; `None` if their unit is stated.
+    pub(super) day_number_advice: Option<String>,
     pub(super) requested: Option<String>,
+    /// The column of the durations, if it is in a workbook and nothing states its unit.
+    pub(super) workbook_duration: Option<String>,
 }
 
 const ZERO_DATES: &str = "jobs with a time of 0 among dates, taken as no time";
@@ -67,8 +70,9 @@ pub(super) fn check(jobs: &mut Jobs, columns: &Columns, examiner: &mut Examiner)
         count_repeated_rows(jobs, examiner);
     }
     let warnings = [
-        columns.bare_submit.as_ref().and_then(|it| day_numbers(&jobs.rows, it)),
+        columns.day_number_advice.clone().filter(|_| has_day_numbers(&jobs.rows)),
         columns.requested.as_ref().and_then(|it| overrun_limits(&jobs.rows, it)),
+        columns.workbook_duration.as_ref().and_then(|column| durations_in_days(&jobs.rows, column)),
         lead_in(&jobs.rows),
     ];
     warnings.into_iter().flatten().for_each(|it| examiner.tell(&jobs.file, it));
@@ -106,15 +110,18 @@ fn count_repeated_rows(jobs: &Jobs, examiner: &mut Examiner) {
     }
 }
 
-/// Warns of arrivals that, as seconds, are all within an hour, and as a spreadsheet's days are from 1982 to 2064.
-fn day_numbers(rows: &[JobRow], (field, column): &(&str, String)) -> Option<String> {
-    let times = || rows.iter().filter_map(|it| it.submit);
-    let (first, last) = (times().min()?, times().max()?);
-    (first >= 30_000 * SECOND_US && last <= 60_000 * SECOND_US && last - first <= HOUR_US).then(|| {
-        format!(
-            "the times of `{column}` are read as seconds, but look like a spreadsheet's day numbers; for those, add \
-             --columns {field}={column}:serial"
-        )
+fn has_day_numbers(rows: &[JobRow]) -> bool {
+    let times = || rows.iter().filter_map(|job| job.submit);
+    times().min().zip(times().max()).is_some_and(|(first, last)| look_like_day_numbers(first, last))
+}
+
+/// Warns if most durations are under ten seconds and some have fractions. pandas writes a duration to a workbook in days.
+fn durations_in_days(rows: &[JobRow], column: &str) -> Option<String> {
+    let durations = || rows.iter().filter_map(|job| job.duration);
+    let are_short = durations().filter(|&us| us < 10 * SECOND_US).count() * 2 > durations().count();
+    (are_short && durations().any(|us| us % SECOND_US != 0)).then(|| {
+        let option = pasteable(column);
+        format!("the values of `{column}` are read as seconds, but look like days; for days, add --columns duration={option}:d")
     })
 }
 

@@ -4,12 +4,11 @@ use std::borrow::Cow;
 
 use cell::Band;
 
-use super::mapping::Choice;
 use super::read::{JobRow, Jobs};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
-use crate::input::InputFile;
-use crate::records::{Records, Rows};
+use crate::mapped::{Choice, OwnRows};
+use crate::records::Records;
 
 /// The further columns that a format reads itself, by their place in [`Preset::extra`].
 pub(crate) struct Extra<'a> {
@@ -47,10 +46,6 @@ impl<'a> Extra<'a> {
         false
     }
 }
-
-/// Opens a file that has a format's own layout; `None` if it is an ordinary table.
-pub(crate) type OwnRows =
-    for<'a> fn(&'a InputFile) -> Result<Option<Box<dyn Rows + 'a>>, TraceError>;
 
 /// What a named format adds to the reader.
 #[derive(Clone, Copy)]

@@ -1,7 +1,6 @@
 //! The rows of a table of jobs.
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,20 +11,20 @@ use super::eligible::EligibleColumn;
 use super::extra_columns::ExtraColumns;
 use super::fields::{
     ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
-    HOSTS, ID, KIND, MAX_TASKS, MIN_TASKS, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM, REQUESTED,
-    SERVICE, START, STATE, STEPS, SUBMIT, TASKS, USER,
+    GPU_TYPE, HOSTS, ID, KIND, MAX_TASKS, MIN_TASKS, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM,
+    REQUESTED, SCHEMA, SERVICE, START, STATE, STEPS, SUBMIT, TASKS, USER,
 };
-use super::mapping::{Choice, Mapping, NEEDS_ORDER, is_known};
 use super::preset::{Extra, Preset};
-use super::units::DateOrder;
-use super::{machines, plausibility};
-use crate::ReadOptions;
+use super::{machine_table, plausibility};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::Reader;
 use crate::history::ActEnd;
 use crate::input::{InputFile, Place, Reach, files_in, label};
-use crate::records::{Layout, Records, items, plain};
+use crate::mapped::mapping::Mapping;
+use crate::mapped::units::DateOrder;
+use crate::mapped::{Choice, Opening, with_date_order};
+use crate::records::{Records, items};
 use crate::submissions::Run;
 
 /// Beginnings of the states of a job that did not finish.
@@ -45,6 +44,8 @@ pub(crate) struct JobRow {
     pub(crate) partition: u32,
     /// What it asks of its nodes, as Slurm's `--constraint` has it.
     pub(crate) features: u32,
+    /// The type of GPU that it asks for, or several with bars between them.
+    pub(crate) gpu_type: Option<Box<str>>,
     /// Rows of one service are tasks of one job.
     pub(crate) service: u32,
     /// Whether the rows of its service start together.
@@ -93,6 +94,7 @@ impl JobRow {
             account: 0,
             partition: 0,
             features: 0,
+            gpu_type: None,
             service: 0,
             is_component: false,
             hosts: 0,
@@ -176,12 +178,7 @@ pub(crate) struct Jobs {
 
 /// Returns the user's choices for jobs and for machines.
 pub(super) fn choices<'a>(reader: &Reader<'a>) -> Result<Vec<Choice<'a>>, TraceError> {
-    let names: Vec<&str> = FIELDS.iter().chain(machines::FIELDS).map(|it| it.name).collect();
-    Choice::all_of(reader.source, &names)
-}
-
-pub(super) fn needs_order(error: &TraceError) -> bool {
-    matches!(error, TraceError::Field { problem, .. } if problem.ends_with(NEEDS_ORDER))
+    Choice::all_of(reader.source, &[SCHEMA.choosable(), machine_table::SCHEMA.choosable()].concat())
 }
 
 /// Lists the files of a table that is a folder. Spark and Arrow begin the names of their own files with `_`.
@@ -239,7 +236,7 @@ impl Jobs {
         preset: &Preset,
     ) -> Result<Self, TraceError> {
         if !path.is_dir() {
-            let file = reader.read(path)?;
+            let file = reader.read_table(path)?;
             return Self::of(reader, &file, preset);
         }
         let (paths, name) = (table_files(path, &mut reader.examiner)?, label(path));
@@ -253,7 +250,7 @@ impl Jobs {
                 .tell(&name, "the values in the names of its folders are not read".into());
         }
         let files: Vec<InputFile> =
-            paths.iter().map(|it| reader.read(it)).collect::<Result<_, _>>()?;
+            paths.iter().map(|it| reader.read_table(it)).collect::<Result<_, _>>()?;
         Self::of_files(reader, name.into(), &files, preset)
     }
 
@@ -272,40 +269,18 @@ impl Jobs {
         preset: &Preset,
     ) -> Result<Self, TraceError> {
         let user = choices(reader)?;
-        let attempt = |order, mut examiner: Examiner| {
+        with_date_order(&mut reader.examiner, |order, examiner| {
             let mut jobs =
                 Self { gpu_advice: preset.gpu_advice, ..Self::new(name.clone(), preset.spans) };
             jobs.files = files.iter().map(|it| it.label.clone()).collect();
             let mut columns = plausibility::Columns::default();
             for (file, number) in files.iter().zip(0..) {
-                match jobs.add_file((file, number), preset, (&user, order), &mut examiner) {
-                    Ok(own) => columns = own,
-                    Err(error) => return (Err(error), examiner),
-                }
+                columns = jobs.add_file((file, number), preset, (&user, order), examiner)?;
             }
-            (preset.finish)(&mut jobs, &mut examiner);
-            plausibility::check(&mut jobs, &columns, &mut examiner);
-            (Ok(jobs), examiner)
-        };
-        let (mut jobs, mut examiner) = attempt(None, reader.examiner.fresh());
-        if jobs.as_ref().is_err_and(needs_order) {
-            // One day after the twelfth settles the order.
-            let wrong_count = |order| {
-                let (_, examiner) =
-                    attempt(Some(order), Examiner::new(ReadOptions { lenient: true }));
-                let doctor = examiner.finish();
-                doctor.count(FindingKind::SkippedRow) + doctor.count(FindingKind::MissingValue)
-            };
-            let order =
-                match wrong_count(DateOrder::DayFirst).cmp(&wrong_count(DateOrder::MonthFirst)) {
-                    Ordering::Less => DateOrder::DayFirst,
-                    Ordering::Greater => DateOrder::MonthFirst,
-                    Ordering::Equal => return jobs,
-                };
-            (jobs, examiner) = attempt(Some(order), reader.examiner.fresh());
-        }
-        reader.examiner.absorb(examiner);
-        jobs
+            (preset.finish)(&mut jobs, examiner);
+            plausibility::check(&mut jobs, &columns, examiner);
+            Ok(jobs)
+        })
     }
 
     fn add_file(
@@ -315,35 +290,25 @@ impl Jobs {
         (user, order): (&[Choice<'_>], Option<DateOrder>),
         examiner: &mut Examiner,
     ) -> Result<plausibility::Columns, TraceError> {
-        let own = preset.choices();
-        let is_known = |name: &str| {
-            is_known(FIELDS, user, name)
-                || is_known(&[], &own, name)
-                || preset
-                    .extra
-                    .iter()
-                    .chain(preset.without_header)
-                    .any(|it| plain(it) == plain(name))
+        let opening = Opening {
+            schema: &SCHEMA,
+            user,
+            defaults: &preset.choices(),
+            extra: preset.extra,
+            without_header: preset.without_header,
+            own_rows: preset.rows,
+            order,
         };
-        let layout = Layout { is_known: &is_known, without_header: preset.without_header };
-        let mut records = match (preset.rows)(file)? {
-            Some(rows) => Records::of(file, rows),
-            None => Records::open(file, &layout)?,
+        let mut table = opening.open(file)?;
+        table.records.stand_ins = preset.stand_ins;
+        let is_mapped: [bool; FIELDS.len()] = std::array::from_fn(|field| table.mapping.has(field));
+        let has = |field: usize| is_mapped[field];
+        let lacks = |field: usize| match preset.time_advice {
+            Some(advice) => table.records.lacks(FIELDS[field].name, advice),
+            None => table.lacks(field),
         };
-        records.stand_ins = preset.stand_ins;
-        // One order holds for all dates of a table.
-        let stated = user.iter().find_map(|it| match it.unit? {
-            "dmy" => Some(DateOrder::DayFirst),
-            "mdy" => Some(DateOrder::MonthFirst),
-            _ => None,
-        });
-        let mapping = Mapping::find(FIELDS, &mut records, (user, &own), stated.or(order))?;
-        let has = |field| mapping.has(field);
         if !has(SUBMIT) && !has(START) {
-            return Err(records.lacks(
-                "submit",
-                preset.time_advice.unwrap_or("; name it with --columns submit=COLUMN"),
-            ));
+            return Err(lacks(SUBMIT));
         }
         let has_times = has(DURATION) || has(START) && has(END);
         // Beside run times, a column of steps is the work only if the user says so.
@@ -362,24 +327,29 @@ impl Jobs {
             );
         }
         if preset.needs_times && !has_times && !has_steps {
-            let advice = "; name it with --columns duration=COLUMN, or start and end";
-            return Err(records.lacks("duration", preset.time_advice.unwrap_or(advice)));
+            return Err(lacks(DURATION));
         }
         let extra: Vec<Option<usize>> =
-            preset.extra.iter().map(|name| records.column(name)).collect::<Result<_, _>>()?;
-        examiner.tell_once(&file.label, format!("columns {}", mapping.written(&records)));
-        records.report_unread(examiner);
-        let unread = self.extra_columns.begin_file(&mut records);
+            preset.extra.iter().map(|name| table.records.column(name)).collect::<Result<_, _>>()?;
+        table.report_columns(examiner);
+        // A named format knows its columns.
+        if preset.columns.is_empty() && preset.extra.is_empty() {
+            table.report_likely_columns(examiner, |field| field != DURATION);
+        }
+        let unread = self.extra_columns.begin_file(&mut table.records);
+        let (records, mapping) = (&table.records, &table.mapping);
         let named = |field, is_wanted: bool| {
-            is_wanted.then(|| mapping.column_name(&records, field).to_owned())
+            is_wanted.then(|| mapping.column_name(records, field).to_owned())
         };
         let columns = plausibility::Columns {
             has_ids: has(ID),
-            bare_submit: [SUBMIT, START]
-                .into_iter()
-                .find(|&it| has(it))
-                .and_then(|it| Some((FIELDS[it].name, named(it, mapping.lacks_unit(it))?))),
+            day_number_advice: table.advice_about_day_numbers(if has(SUBMIT) {
+                SUBMIT
+            } else {
+                START
+            }),
             requested: named(REQUESTED, has(REQUESTED)),
+            workbook_duration: named(DURATION, mapping.lacks_unit(DURATION) && file.is_workbook()),
         };
         let jobs = self;
         jobs.has_ids = has(ID);
@@ -388,21 +358,14 @@ impl Jobs {
         let _ = jobs
             .rows
             .try_reserve(usize::try_from(records.rows.stated_count().unwrap_or(0)).unwrap_or(0));
-        let (mut count, mut ambiguous) = (jobs.rows.len() as u64, None);
-        let chosen = [CPU, RAM, GPU, NODES, DURATION]
+        let mut count = jobs.rows.len() as u64;
+        let chosen = [CPU, RAM, GPU, NODES, DURATION, GPU_TYPE]
             .map(|at| user.iter().any(|it| it.field == FIELDS[at].name));
         let mut eligible =
             EligibleColumn::new(user.iter().any(|choice| choice.field == FIELDS[ELIGIBLE].name));
-        records.for_each(examiner, |records, examiner| {
+        table.for_each(examiner, |records, mapping, examiner| {
             count += 1;
-            let mut job = match jobs.row(records, &mapping, count, preset) {
-                // Not even a lenient reader drops rows for that.
-                Err(error) if needs_order(&error) => {
-                    ambiguous.get_or_insert(error);
-                    return Ok(());
-                }
-                job => job?,
-            };
+            let mut job = jobs.row(records, mapping, count, preset)?;
             job.file = file_number;
             let mut extra = Extra { records, columns: &extra, examiner };
             plausibility::forget_zero_dates(&mut job, &mut extra);
@@ -417,6 +380,13 @@ impl Jobs {
             job.nodes = if chosen[3] { nodes } else { job.nodes };
             job.duration =
                 if chosen[4] && job.otherwise != Run::Never { duration } else { job.duration };
+            if chosen[5] {
+                machine_table::check_length(records, mapping.column(GPU_TYPE))?;
+                job.gpu_type = mapping.text(records, GPU_TYPE).map(Into::into);
+            }
+            job.gpu_type.take_if(|name| {
+                job.milli_gpu == 0 || ["any", "*"].contains(&&*name.to_lowercase())
+            });
             job.submit = job.submit.or(job.start.filter(|_| !has(SUBMIT)));
             if job.submit.is_none() {
                 let field = if has(SUBMIT) { SUBMIT } else { START };
@@ -452,13 +422,13 @@ impl Jobs {
                         .ok_or_else(|| mapping.error(records, STEPS, "is empty"))?,
                 );
             }
-            eligible.read(records, &mapping, &job, jobs.rows.len(), examiner)?;
-            job.extra_row = Some(jobs.extra_columns.add_row(records, &unread, stated.or(order)));
+            eligible.read(records, mapping, &job, jobs.rows.len(), examiner)?;
+            job.extra_row = Some(jobs.extra_columns.add_row(records, &unread, mapping.order));
             jobs.rows.push(job);
             Ok(())
         })?;
         eligible.apply(jobs, &file.label, examiner);
-        ambiguous.map_or(Ok(columns), Err)
+        Ok(columns)
     }
 
     fn row(

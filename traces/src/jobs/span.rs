@@ -45,6 +45,75 @@ pub(super) fn evenly(job: Amounts, count: u64) -> Parts {
     [(more_count, more), (count - more_count, less)]
 }
 
+/// Divides a job of `count` nodes into larger and smaller parts, if too few nodes can hold even parts but the largest nodes
+/// together can hold the job. Where two sizes are not enough, there are more parts than nodes, and they may share a node.
+pub(super) fn on_unequal_nodes(
+    job: Amounts,
+    count: u64,
+    sizes: &[(Capacity, u64)],
+) -> Option<Parts> {
+    let holds = |node: Amounts, part: Amounts| (0..4).all(|at| part[at] <= node[at]);
+    let count_for = |part| {
+        sizes
+            .iter()
+            .filter(|(node, _)| holds(amounts(node), part))
+            .map(|(_, count)| count)
+            .sum::<u64>()
+    };
+    let can_start = |[(large_count, large), (_, small)]: Parts| {
+        count_for(large) >= large_count && count_for(small) >= count
+    };
+    let even = evenly(job, count);
+    if sizes.len() < 2 || can_start(even) {
+        return None;
+    }
+
+    // The smaller parts fill one size of node, and the nodes that could hold an even part share the rest.
+    let [_, (_, even_part)] = even;
+    let large_count =
+        Some(count_for(even_part)).filter(|large_count| (1..count).contains(large_count))?;
+    let small_count = count - large_count;
+    let divisions = sizes.iter().rev().map(|(node, _)| {
+        let small: Amounts = std::array::from_fn(|at| even_part[at].min(amounts(node)[at]));
+        let large: Amounts =
+            std::array::from_fn(|at| job[at].saturating_sub(small[at] * small_count) / large_count);
+        [(large_count, large), (small_count, small)]
+    });
+    let of_two_sizes = divisions
+        .filter(|[(_, large), _]| large[GPU].is_multiple_of(1000))
+        .find(|&parts| can_start(parts));
+    of_two_sizes.or_else(|| in_small_parts(job, count, sizes))
+}
+
+/// Divides a job into parts so small that they fill every size of node, if `node_count` nodes can hold them.
+fn in_small_parts(job: Amounts, node_count: u64, sizes: &[(Capacity, u64)]) -> Option<Parts> {
+    let lead = if job[GPU] > 0 { GPU } else { CPU };
+    let common_divisor = |mut left: u64, mut right: u64| {
+        while right > 0 {
+            (left, right) = (right, left % right);
+        }
+        left
+    };
+    let step =
+        sizes.iter().map(|(node, _)| amounts(node)[lead]).fold(job[lead], common_divisor).max(1000);
+    let part_count = Some(job[lead].div_ceil(step)).filter(|&count| count > node_count)?;
+    let parts @ [_, (_, part)] = evenly(job, part_count);
+
+    let parts_on =
+        |node| (0..4).filter_map(|at| amounts(node)[at].checked_div(part[at])).min().unwrap_or(0);
+    let mut rooms: Vec<u64> = sizes
+        .iter()
+        .flat_map(|(node, count)| (0..node_count.min(*count)).map(|_| parts_on(node)))
+        .collect();
+    rooms.sort_unstable();
+    let room = rooms
+        .into_iter()
+        .rev()
+        .take(usize::try_from(node_count).ok()?)
+        .fold(0, u64::saturating_add);
+    (room >= part_count).then_some(parts)
+}
+
 /// Divides a job among the fewest nodes of one size: whole nodes, and one part for the rest, as the simulators of
 /// Helios and Lucid do. A job that no node can take a part of stays whole.
 pub(super) fn by_nodes(job: Amounts, sizes: &[(Capacity, u64)]) -> Parts {

@@ -5,6 +5,7 @@
 
 #[cfg(feature = "parquet")]
 mod arrow_schema;
+mod converted;
 mod json;
 #[cfg(feature = "parquet")]
 mod parquet;
@@ -12,6 +13,7 @@ mod parquet;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+pub(crate) use self::converted::{Converted, ConvertedRow};
 pub(crate) use self::json::parse as parse_json;
 use crate::doctor::Examiner;
 use crate::error::{TraceError, quoted};
@@ -89,6 +91,21 @@ pub(crate) trait Rows {
 
     fn line(&self) -> u64;
 
+    /// Returns the next row without going there; nothing for a kind of file that cannot have a row of units.
+    fn peek(&mut self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Whether a text may be part of the rows that follow.
+    fn may_contain(&self, _text: &str) -> bool {
+        true
+    }
+
+    /// Returns a bound for the bytes of any field of the row.
+    fn length_bound(&self) -> usize {
+        usize::MAX
+    }
+
     /// Parses a number in the file's notation.
     fn number(&self, text: &str) -> Option<f64> {
         text.parse().ok()
@@ -115,6 +132,17 @@ pub(crate) trait Rows {
 
 /// Most rows of a table. Our own limit, that of the tasks in a history.
 const ROW_COUNT_MAX: u64 = crate::submissions::TASK_COUNT_MAX;
+
+/// Most bytes of a field that is read. Our own limit, which holds a list of 100,000 dependencies.
+pub(crate) const FIELD_BYTES_MAX: usize = 1 << 20;
+
+/// No name of a column that is recognised is longer.
+pub(crate) const KNOWN_NAME_BYTES_MAX: usize = 1000;
+
+/// Completes a sentence about a value that is too long.
+pub(crate) fn too_long(text: &str, bytes_max: usize) -> String {
+    format!("{} has {} bytes, more than the limit of {bytes_max}", quoted(text), text.len())
+}
 
 /// A table that is being read.
 pub(crate) struct Records<'a> {
@@ -143,13 +171,44 @@ impl<'a> Records<'a> {
             let text = file.text()?;
             match text.bytes.trim_ascii_start().first() {
                 Some(b'{' | b'[') => Box::new(json::Json::open(file, text)?),
-                _ => Box::new(AnyTable::open(file, text, layout)),
+                _ => Box::new(AnyTable::open(file, text, layout)?),
             }
         };
         if let Some(count) = rows.stated_count().filter(|&count| count > ROW_COUNT_MAX) {
             return Err(unreadable(format!("it has {count} rows, more than {ROW_COUNT_MAX}")));
         }
+        if let Some(name) = rows.names().iter().find(|name| name.len() > FIELD_BYTES_MAX) {
+            return Err(unreadable(format!("the column name {}", too_long(name, FIELD_BYTES_MAX))));
+        }
         Ok(Self::of(file, rows))
+    }
+
+    /// Opens one sheet of a workbook.
+    pub(crate) fn of_sheet(
+        file: &'a InputFile,
+        sheet: &str,
+        layout: &Layout<'_>,
+    ) -> Result<Self, TraceError> {
+        Ok(Self::of(file, Box::new(AnyTable::open(file, file.text_of_sheet(sheet)?, layout)?)))
+    }
+
+    /// Iterates over the positions of the columns that nobody has asked for.
+    pub(crate) fn unread(&self) -> impl Iterator<Item = usize> {
+        (0..self.rows.names().len()).filter(|column| !self.wanted.contains(column))
+    }
+
+    fn check_lengths(&self) -> Result<(), TraceError> {
+        if self.rows.length_bound() <= FIELD_BYTES_MAX {
+            return Ok(());
+        }
+        for &column in &self.wanted {
+            if let Value::Text(text) = self.rows.get(column)
+                && text.len() > FIELD_BYTES_MAX
+            {
+                return Err(self.error(column, too_long(text, FIELD_BYTES_MAX)));
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn of(file: &'a InputFile, rows: Box<dyn Rows + 'a>) -> Self {
@@ -158,14 +217,13 @@ impl<'a> Records<'a> {
 
     /// Names the columns that nobody has asked for.
     pub(crate) fn report_unread(&self, examiner: &mut Examiner) {
-        let unread = self.rows.names().iter().enumerate().filter(|it| !self.wanted.contains(&it.0));
-        examiner.tell_unread(&self.file.label, unread.map(|it| it.1.as_str()));
+        examiner
+            .tell_unread(&self.file.label, self.unread().map(|column| &*self.rows.names()[column]));
     }
 
     /// Makes the columns readable that nobody has asked for, and returns their positions.
     pub(crate) fn want_unread(&mut self) -> Vec<usize> {
-        let all = 0..self.rows.names().len();
-        let unread: Vec<usize> = all.filter(|column| !self.wanted.contains(column)).collect();
+        let unread: Vec<usize> = self.unread().collect();
         unread.iter().for_each(|&column| self.rows.want(column));
         unread
     }
@@ -271,7 +329,7 @@ impl<'a> Records<'a> {
                 let problem = format!("it has more than {ROW_COUNT_MAX} rows");
                 return Err(TraceError::Unreadable { file: self.file.label.to_string(), problem });
             }
-            let done = row.and_then(|()| each(self, examiner));
+            let done = row.and_then(|()| self.check_lengths()).and_then(|()| each(self, examiner));
             examiner.admit(done)?;
         }
         self.rows.report(examiner);

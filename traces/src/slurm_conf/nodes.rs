@@ -8,8 +8,8 @@ use cell::{Bytes, Capacity, Machine, MilliCpu};
 use super::Pairs;
 use crate::error::TraceError;
 use crate::input::Place;
-use crate::jobs::features;
-use crate::jobs::machines::{COUNT_MAX, gpus_in, gpus_of_a_node, join_partition};
+use crate::jobs::machines::{COUNT_MAX, gpus_of_a_node, join_partition};
+use crate::jobs::{features, gpu_types};
 
 const READ_OF_A_NODE: &str = "cpus procs boards sockets socketsperboard corespersocket threadspercore realmemory gres feature features";
 
@@ -95,7 +95,10 @@ impl Nodes {
         if cpus > u32::MAX.into() {
             return Err(place.field("CPUs", "is too large"));
         }
-        let gpus = gpus_of_a_node(values.get("gres").map_or(0, |it| gpus_in(it)));
+        let mut model = Machine::default();
+        let gpus = gpus_of_a_node(
+            values.get("gres").map_or(0, |gres| gpu_types::add_gres(&mut model, gres)),
+        );
         let capacity = Capacity {
             cpu: MilliCpu(cpus * 1000),
             ram: Bytes(number("realmemory")?.unwrap_or(0) << 20),
@@ -117,7 +120,7 @@ impl Nodes {
             if self.position_of.insert(name.clone(), self.all.len()).is_some() {
                 return Err(wrong(&format!("names {name} a second time")));
             }
-            let mut node = Machine { name, capacity: capacity.clone(), ..Machine::default() };
+            let mut node = Machine { name, capacity: capacity.clone(), ..model.clone() };
             listed.iter().for_each(|it| features::add(&mut node, it));
             self.all.push((node, listed.clone()));
         }

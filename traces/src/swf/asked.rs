@@ -7,8 +7,8 @@ use crate::doctor::Examiner;
 use crate::error::TraceError;
 use crate::input::InputFile;
 use crate::jobs::machines::Partitions;
-use crate::jobs::mapping::Choice;
-use crate::jobs::units::Kind;
+use crate::mapped::Choice;
+use crate::mapped::units::Kind;
 use crate::records::rounded;
 use crate::source::Source;
 

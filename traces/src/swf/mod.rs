@@ -121,7 +121,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         return Err(TraceError::Empty { given: source.given.to_owned(), what: "job" });
     }
     let asked = Asked::of(source)?;
-    let mut machines = match machines::of_cluster(source, &mut reader.bare_rows)? {
+    let mut machines = match machines::of_cluster(reader)? {
         Some(machines) => machines,
         None => machines_of_header(&file, &text, &asked)?,
     };

@@ -4,19 +4,24 @@ use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 
-use super::notation::{Notation, Signs};
+use super::notation::{Notation, Signs, grouped_fraction};
 use super::record::Record;
 use super::{HEADER_LINE_MAX, value};
 use crate::doctor::{Examiner, FindingKind, Tally};
 use crate::error::{TraceError, quoted};
 use crate::input::{InputFile, Place, Text};
-use crate::records::{Layout, Rows, Value, plain};
+use crate::records::{FIELD_BYTES_MAX, KNOWN_NAME_BYTES_MAX, Layout, Rows, Value, plain, too_long};
 
 /// Separators in the order in which they are tried. Slurm's is `|`.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
 /// Most lines of one row. Our own limit, so that a stray quote costs one row.
 const LINE_COUNT_MAX: usize = 20;
+
+/// Whether a field is a number or a date, and so no name of a column.
+fn is_number(field: &[u8]) -> bool {
+    field.iter().all(|it| it.is_ascii_digit() || b".:- ".contains(it))
+}
 
 pub(crate) struct AnyTable<'a> {
     file: &'a InputFile,
@@ -28,6 +33,7 @@ pub(crate) struct AnyTable<'a> {
     line: u64,
     last_line: u64,
     record: Record,
+    row_length: usize,
     names: Vec<String>,
     has_header: bool,
     /// The position of each column under the last header, which may have another order than the first.
@@ -39,8 +45,12 @@ pub(crate) struct AnyTable<'a> {
 }
 
 impl<'a> AnyTable<'a> {
-    /// Takes the line with the most known names for the header.
-    pub(crate) fn open(file: &'a InputFile, text: Text<'a>, layout: &Layout<'_>) -> Self {
+    /// Takes the line with the most known names for the header. Among lines with at most one, a line without numbers wins.
+    pub(crate) fn open(
+        file: &'a InputFile,
+        text: Text<'a>,
+        layout: &Layout<'_>,
+    ) -> Result<Self, TraceError> {
         let Text { bytes: mut text, broken_off } = text;
         if str::from_utf8(&text).is_err() {
             // Excel on Windows saves so.
@@ -57,6 +67,7 @@ impl<'a> AnyTable<'a> {
             line: 0,
             last_line: 0,
             record: Record::new(b','),
+            row_length: 0,
             names: Vec::new(),
             has_header: false,
             positions: Vec::new(),
@@ -66,36 +77,68 @@ impl<'a> AnyTable<'a> {
         };
         table.find_header(layout);
         table.positions = (0..table.names.len()).collect();
-        table
+        let file = file.label.to_string();
+        if let Some(name) = table.names.iter().find(|name| name.len() > FIELD_BYTES_MAX) {
+            let problem = format!("the column name {}", too_long(name, FIELD_BYTES_MAX));
+            return Err(TraceError::Row { file, line: table.line(), problem });
+        }
+        for name in table.names.iter_mut().filter(|name| name.len() > KNOWN_NAME_BYTES_MAX) {
+            *name = quoted(name);
+        }
+        if let Some(problem) = table.broken_off.as_ref().filter(|_| table.names.is_empty()) {
+            return Err(TraceError::BrokenOff {
+                file,
+                line: 1,
+                problem: format!("damaged, or ends early: {problem}"),
+            });
+        }
+        Ok(table)
     }
 
     fn find_header(&mut self, layout: &Layout<'_>) {
         let mut lines = Vec::new();
-        // Known names, and fields, of the best line so far.
+        // The score, and the number of fields, of the best line so far.
         let mut best = (0, 0);
         let mut chosen = 0;
         while lines.len() < HEADER_LINE_MAX
             && let Some(line) = self.next_line()
         {
+            if line.len() > FIELD_BYTES_MAX && !lines.is_empty() {
+                break;
+            }
             for mut record in DELIMITERS.map(Record::new) {
                 if record.split(&self.text, line.clone()).is_err() {
                     continue;
                 }
                 let names = record.fields(&self.text).map(String::from_utf8_lossy);
                 let names: Vec<String> = names.map(Cow::into_owned).collect();
-                let known = names.iter().filter(|name| (layout.is_known)(name)).count();
-                // One known word may as well be a value.
-                let known = if known > 1 || lines.is_empty() { known } else { 0 };
-                let is_wider = known == best.0 && chosen == lines.len() && names.len() > best.1;
-                if known > best.0 || is_wider {
-                    (best, chosen) = ((known, names.len()), lines.len());
+                let is_known =
+                    |name: &&String| name.len() <= KNOWN_NAME_BYTES_MAX && (layout.is_known)(name);
+                let mut filled = names.iter().filter(|name| !name.is_empty());
+                let has_only_words = layout.without_header.is_empty()
+                    && filled.clone().count() > 1
+                    && !filled.any(|name| {
+                        is_number(name.as_bytes())
+                            || name.as_bytes()[0].is_ascii_digit() && name.contains(':')
+                    });
+                // One known word among numbers may as well be a value.
+                let score = match names.iter().filter(is_known).count() {
+                    known @ 2.. => 2 * known,
+                    known if has_only_words => 2 * known + 1,
+                    known if lines.is_empty() => 2 * known,
+                    _ => 0,
+                };
+                let is_wider = score == best.0 && chosen == lines.len() && names.len() > best.1;
+                if score > best.0 || is_wider {
+                    (best, chosen) = ((score, names.len()), lines.len());
                     (self.names, self.record) = (names, record);
                 }
             }
             lines.push((line, self.last_line));
         }
         let counts_columns = self.names.iter().enumerate().all(|(at, it)| *it == at.to_string());
-        if best.0 < 2 && !layout.without_header.is_empty() {
+        let has_two_known = best.0 >= 4;
+        if !has_two_known && !layout.without_header.is_empty() {
             self.names = layout.without_header.iter().map(|&name| name.to_owned()).collect();
             // pandas numbers the columns of a table that had no header.
             if !counts_columns {
@@ -121,11 +164,12 @@ impl<'a> AnyTable<'a> {
     /// it is one.
     fn take_header(&mut self) -> Result<bool, TraceError> {
         let fields = || self.record.fields(&self.text).filter(|it| !it.is_empty());
-        let is_number =
-            |field: &[u8]| field.iter().all(|it| it.is_ascii_digit() || b".:- ".contains(it));
         let is_same =
             || fields().eq(self.names.iter().map(String::as_bytes).filter(|it| !it.is_empty()));
-        if !self.has_header || (fields().any(is_number) && !is_same()) {
+        if !self.has_header
+            || self.row_length > FIELD_BYTES_MAX
+            || (fields().any(is_number) && !is_same())
+        {
             return Ok(false);
         }
         let own: Vec<String> =
@@ -209,6 +253,7 @@ impl Rows for AnyTable<'_> {
             };
             self.line = self.last_line;
             let problem = if self.split(&line) {
+                self.row_length = self.next - line.start;
                 let (count, width) = (self.record.len(), self.names.len());
                 let is_blank = |at| self.record.field(&self.text, at).is_some_and(<[u8]>::is_empty);
                 if (0..count).all(is_blank) {
@@ -226,6 +271,25 @@ impl Rows for AnyTable<'_> {
             };
             return Some(Err(TraceError::Row { file: file(), line: self.line, problem }));
         }
+    }
+
+    fn peek(&mut self) -> Vec<String> {
+        let before = (self.next, self.last_line);
+        let line = self.next_line().filter(|line| self.has_header && line.len() <= FIELD_BYTES_MAX);
+        let is_whole =
+            line.is_some_and(|line| self.split(&line)) && self.record.len() >= self.names.len();
+        (self.next, self.last_line) = before;
+        let fields = self.record.fields(&self.text).filter(|_| is_whole);
+        fields.map(|field| String::from_utf8_lossy(field).into_owned()).collect()
+    }
+
+    fn may_contain(&self, text: &str) -> bool {
+        memchr::memmem::find(self.text.get(self.next..).unwrap_or_default(), text.as_bytes())
+            .is_some()
+    }
+
+    fn length_bound(&self) -> usize {
+        self.row_length
     }
 
     fn get(&self, column: usize) -> Value<'_> {
@@ -253,7 +317,9 @@ impl Rows for AnyTable<'_> {
             }
         }
         let plain = text.parse().ok().or_else(|| value::with_point(text, delimiter).parse().ok());
-        plain.or_else(|| value::whole::<i64>(text, delimiter).map(|whole| whole as f64))
+        plain
+            .or_else(|| value::whole::<i64>(text, delimiter).map(|whole| whole as f64))
+            .or_else(|| grouped_fraction(text))
     }
 
     fn report(&mut self, examiner: &mut Examiner) {

@@ -30,11 +30,35 @@ fn is_grouped(text: &[u8], sign: u8) -> bool {
     begins && text.contains(&sign) && groups.all(|it| is_digits(it) && it.len() == 3)
 }
 
+/// Returns the number of a price such as `730,50 €/month`, and any other field as it is.
+fn without_currency(field: &[u8]) -> &[u8] {
+    let has_sign = || {
+        ["$", "€", "£"]
+            .iter()
+            .any(|sign| field.windows(sign.len()).any(|part| part == sign.as_bytes()))
+    };
+    match (field.iter().position(u8::is_ascii_digit), field.iter().rposition(u8::is_ascii_digit)) {
+        (Some(first), Some(last)) if last - first + 1 < field.len() && has_sign() => {
+            &field[first..=last]
+        }
+        _ => field,
+    }
+}
+
+/// Parses a number that has both signs, as `1,244.5`, `1.244,5` or `1 244,5`. The last sign can only be the decimal one.
+pub(super) fn grouped_fraction(text: &str) -> Option<f64> {
+    let (whole, fraction) = text.split_at(text.rfind([',', '.'])?);
+    let group = if fraction.starts_with(',') { b'.' } else { b',' };
+    let whole = whole.replace([' ', '\u{a0}', '\u{202f}', '\''], &char::from(group).to_string());
+    is_grouped(whole.as_bytes(), group).then_some(())?;
+    format!("{}.{}", whole.replace(char::from(group), ""), &fraction[1..]).parse().ok()
+}
+
 impl Notation {
     pub(super) fn of(text: &[u8], delimiter: u8) -> Self {
         let mut notation = Self::default();
         for field in text.split(|it| [delimiter, b'\n', b'\r', b'"'].contains(it)) {
-            let field = field.trim_ascii();
+            let field = without_currency(field.trim_ascii());
             let Some(at) = field.iter().rposition(|it| b",.".contains(it)) else { continue };
             let (whole, sign) = (&field[..at], field[at]);
             let other = if sign == b',' { b'.' } else { b',' };

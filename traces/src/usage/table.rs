@@ -3,24 +3,33 @@
 use std::collections::BTreeMap;
 
 use super::curves::{Curves, TaskRange, UsageStep};
-use crate::ReadOptions;
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::{TraceError, quoted};
 use crate::events::Usage;
 use crate::history::History;
 use crate::input::{self, InputFile, InputHash, Place};
 use crate::jobs::DATE_US_MIN;
-use crate::jobs::mapping::{Field, Mapping, is_known};
-use crate::jobs::units::Kind;
-use crate::records::{Layout, Records};
+use crate::mapped::mapping::Mapping;
+use crate::mapped::units::Kind;
+use crate::mapped::{
+    Conflict, Field, Opening, Schema, TableOptions, look_like_day_numbers, with_date_order,
+};
+use crate::records::Records;
 
-const FIELDS: &[Field] = &[
-    Field { name: "id", kind: Kind::Text, usual: "jobid id job vmid" },
-    Field { name: "service", kind: Kind::Text, usual: "service" },
-    Field { name: "time", kind: Kind::Instant, usual: "time timestamp datetime date" },
-    Field { name: "cpu", kind: Kind::Devices, usual: "cpu cpus cores" },
-    Field { name: "ram", kind: Kind::Bytes, usual: "ram memory mem" },
-];
+const SCHEMA: Schema = Schema {
+    prefix: "usage.",
+    fields: &[
+        Field::new("id", Kind::Text, "jobid id job vmid").suggested_by("job pod vm name"),
+        Field::new("service", Kind::Text, "service"),
+        crate::series::TIME_FIELD,
+        Field::new("cpu", Kind::Devices, "cpu cpus cores").suggested_by("cpu cpus cores"),
+        Field::new("ram", Kind::Bytes, "ram memory mem").suggested_by("ram mem memory rss"),
+    ],
+    required: &[&[ID, SERVICE], &[TIME], &[CPU], &[RAM]],
+    summed: &[CPU],
+    is_inventory: false,
+    layouts: &[],
+};
 const ID: usize = 0;
 const SERVICE: usize = 1;
 const TIME: usize = 2;
@@ -52,28 +61,38 @@ struct Subjects<'h> {
 pub fn read_usage(
     path: &str,
     history: &mut History,
-    options: ReadOptions,
+    options: &TableOptions,
 ) -> Result<(), TraceError> {
     let file = InputFile::read(&input::path(path))?;
-    let mut examiner = Examiner::new(options);
-    let is_known = |name: &str| is_known(FIELDS, &[], name);
-    let mut records = Records::open(&file, &Layout { is_known: &is_known, without_header: &[] })?;
-    let mapping = Mapping::find(FIELDS, &mut records, (&[], &[]), None)?;
-    if !mapping.has(ID) && !mapping.has(SERVICE) {
-        return Err(records.lacks("id", "; a usage table needs `id` or `service`"));
-    }
-    if let Some(field) = [TIME, CPU, RAM].into_iter().find(|&field| !mapping.has(field)) {
-        return Err(records.lacks(FIELDS[field].name, ""));
-    }
-    examiner.tell(&file.label, format!("columns {}", mapping.written(&records)));
-    records.report_unread(&mut examiner);
+    let choices = options.choices(&SCHEMA, path)?;
+    let mut examiner = Examiner::new(options.read);
+    let curves = with_date_order(&mut examiner, |order, examiner| {
+        let mut table = Opening { order, ..Opening::new(&SCHEMA, &choices) }.open(&file)?;
+        table.check_required()?;
+        table.report_columns(examiner);
 
-    let mut subjects = Subjects::of(history);
-    records.for_each(&mut examiner, |records, examiner| {
-        let step = read_step(records, &mapping, history.log.origin_us)?;
-        subjects.add_row(records, &mapping, step, examiner)
+        let mut subjects = Subjects::of(history);
+        let (mut first_us, mut last_us) = (u64::MAX, 0);
+        table.for_each(examiner, |records, mapping, examiner| {
+            let step = read_step(records, mapping, history.log.origin_us)?;
+            // Once the times are known not to be day numbers, none is parsed twice.
+            if first_us == u64::MAX || look_like_day_numbers(first_us, last_us) {
+                let written_us = mapping.amount(records, TIME)?.unwrap_or(0);
+                (first_us, last_us) = (first_us.min(written_us), last_us.max(written_us));
+            }
+            subjects.add_row(records, mapping, step, examiner)
+        })?;
+        if let Some(advice) = table
+            .advice_about_day_numbers(TIME)
+            .filter(|_| look_like_day_numbers(first_us, last_us))
+        {
+            examiner.tell(&file.label, advice);
+        }
+        let mut conflicts = Vec::new();
+        let curves = subjects.into_curves(&file, &mut conflicts)?;
+        table.refuse_conflicts(conflicts, examiner)?;
+        Ok(curves)
     })?;
-    let curves = subjects.into_curves(&file)?;
     if curves.is_empty() {
         let example = history.cell.jobs.iter().next().map_or("", |job| &job.name);
         let problem = format!(
@@ -98,12 +117,11 @@ fn read_step(
     mapping: &Mapping,
     origin_us: u64,
 ) -> Result<UsageStep, TraceError> {
-    let amount =
-        |field, maximum| match mapping.amount(records, field).map_err(without_columns_advice)? {
-            None => Err(mapping.error(records, field, "has no value")),
-            Some(amount) if amount > maximum => Err(mapping.error(records, field, "is too large")),
-            Some(amount) => Ok(amount),
-        };
+    let amount = |field, maximum| match mapping.amount(records, field)? {
+        None => Err(mapping.error(records, field, "has no value")),
+        Some(amount) if amount > maximum => Err(mapping.error(records, field, "is too large")),
+        Some(amount) => Ok(amount),
+    };
 
     let mut time_us = amount(TIME, u64::MAX)?;
     if time_us >= DATE_US_MIN {
@@ -124,18 +142,6 @@ fn read_step(
         milli_cpu: amount(CPU, UsageStep::MILLI_CPU_MAX)?,
         bytes: amount(RAM, UsageStep::BYTES_MAX)?,
     })
-}
-
-/// Replaces the advice to add `--columns`, because that option is about the job table.
-fn without_columns_advice(mut error: TraceError) -> TraceError {
-    if let TraceError::Field { problem, .. } = &mut error
-        && let Some((what, _)) = problem.split_once(": add --columns")
-    {
-        *problem = format!(
-            "{what}: write values such as 4Gi or 2025-03-01 09:00, or a unit in the column's name, as in ram_gib or time_ms"
-        );
-    }
-    error
 }
 
 impl<'h> Subjects<'h> {
@@ -190,7 +196,11 @@ impl<'h> Subjects<'h> {
         Ok(())
     }
 
-    fn into_curves(self, file: &InputFile) -> Result<Curves, TraceError> {
+    fn into_curves(
+        self,
+        file: &InputFile,
+        conflicts: &mut Vec<Conflict>,
+    ) -> Result<Curves, TraceError> {
         let place = |row: &Row| Place { file: file.label.clone(), line: row.line };
         let mut curves = Curves::default();
         // For each job that has a curve as a whole, the first line of that curve.
@@ -213,17 +223,19 @@ impl<'h> Subjects<'h> {
             }
 
             rows.sort_by_key(|row| row.step.time_us);
-            rows.dedup_by_key(|row| row.step);
-            if let Some([earlier, later]) =
-                rows.array_windows().find(|[a, b]| a.step.time_us == b.step.time_us)
-            {
-                let problem = format!(
-                    "{} has another usage at the same time, in line {}",
-                    quoted(name),
-                    earlier.line
-                );
-                return Err(place(later).field("time", problem));
-            }
+            rows.dedup_by(|later, earlier| {
+                let is_same_time = later.step.time_us == earlier.step.time_us;
+                if is_same_time && later.step != earlier.step {
+                    let problem = format!("{} has another usage at the same time", quoted(name));
+                    conflicts.push(Conflict {
+                        line: later.line,
+                        earlier_line: earlier.line,
+                        field: TIME,
+                        problem,
+                    });
+                }
+                is_same_time
+            });
             curves.add(rows.into_iter().map(|row| row.step).collect(), &tasks);
         }
         Ok(curves)

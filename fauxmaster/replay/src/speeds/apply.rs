@@ -9,10 +9,13 @@ use traces::internal::original_job;
 use traces::speeds::WorkUnit;
 
 use super::classes::Classes;
-use super::{SpeedError, Speeds};
+use super::{Place, Span, SpeedError, Speeds};
 
 /// Most work of a job: a century.
 const WORK_US_MAX: f64 = 3.2e15;
+
+/// If none of a kind's speeds is in this range, they are hardly relative to a recorded duration. Our guess.
+const NEAR_ONE: std::ops::RangeInclusive<f64> = 0.2..=5.0;
 
 impl Speeds {
     /// Keeps jobs off the machine types on which they cannot run, and converts work in steps into the run time alone on the
@@ -23,11 +26,85 @@ impl Speeds {
     pub fn apply(&self, history: &mut History) -> Result<Vec<String>, SpeedError> {
         let classes = Classes::new(history, Some(self));
         let mut warnings = self.compare_names(history, &classes)?;
+        warnings.extend(self.doubt_about_scale(history, &classes));
         if history.has_steps() {
             self.convert_steps(history, &classes)?;
         }
         warnings.extend(constrain(history, &classes));
         Ok(warnings)
+    }
+
+    /// Takes each job's duration as its run time on a machine type, which the cell need not have. Call it before
+    /// [`Speeds::apply`]. This is unstable.
+    ///
+    /// # Errors
+    /// If the work is in steps, or a kind with speeds has none on that type.
+    #[doc(hidden)]
+    pub fn measure_work_on(
+        &self,
+        machine_type: &str,
+        history: &mut History,
+    ) -> Result<(), SpeedError> {
+        if history.has_steps() {
+            return Err(SpeedError(
+                "the work is in steps, so there are no recorded durations".to_owned(),
+            ));
+        }
+        if self.rows.keys().all(|row| row.machine_type.as_deref() != Some(machine_type)) {
+            return Err(SpeedError(format!(
+                "no row of the table is for the type {machine_type:?}"
+            )));
+        }
+        let classes = Classes::new(history, None);
+        let profiles = Arc::make_mut(&mut history.log.profiles);
+        for ((id, job, _), life) in
+            history.cell.tasks().zip(&history.lives).filter(|((id, ..), _)| id.position == 0)
+        {
+            let class = classes.of(id, None);
+            let (kind, size) = (classes.name(class.kind), class.size);
+            if !self.knows(kind) {
+                continue;
+            }
+            let speeds = [Span::Machine, Span::Machines]
+                .map(|span| self.alone(Place { kind, machine_type, size, span }));
+            let speed = speeds.into_iter().find(|&speed| speed > 0.0).ok_or_else(|| {
+                SpeedError(format!(
+                    "job {} of kind {kind:?} and size {size} has no speed on {machine_type:?}",
+                    job.name
+                ))
+            })?;
+            profiles.entry(original_job(life.key.job)).or_default().unit =
+                WorkUnit::TimeAt(speed.to_bits());
+        }
+        Ok(())
+    }
+
+    /// Warns of a kind whose speeds look like throughputs, although its jobs have durations.
+    fn doubt_about_scale(&self, history: &History, classes: &Classes) -> Option<String> {
+        let profiles =
+            (0..history.cell.jobs.len()).map(|job| classes.profile(JobId::from_index(job)));
+        let timed = profiles.filter(|profile| profile.unit == WorkUnit::Time);
+        let kinds: BTreeSet<&str> = timed.map(|profile| classes.name(profile.kind)).collect();
+        let speeds = || {
+            self.rows
+                .iter()
+                .filter(|(row, speed)| !row.is_factor && row.beside.is_none() && **speed > 0.0)
+        };
+        let relative: BTreeSet<&Option<String>> = speeds()
+            .filter(|(_, speed)| NEAR_ONE.contains(speed))
+            .map(|(row, _)| &row.kind)
+            .collect();
+        let (row, speed) = speeds().find(|(row, _)| {
+            let has_jobs =
+                row.kind.as_deref().map_or(!kinds.is_empty(), |kind| kinds.contains(kind));
+            has_jobs && !relative.contains(&row.kind) && !relative.contains(&None)
+        })?;
+        let [kind, machine_type] =
+            [&row.kind, &row.machine_type].map(|name| name.as_deref().unwrap_or("*"));
+        Some(format!(
+            "the speeds of {kind:?} look like throughputs, and on {machine_type:?} they divide its durations by {speed}; name the type \
+             on which the durations were recorded with --speeds-relative-to TYPE, or give the work with --columns steps=COLUMN"
+        ))
     }
 
     fn compare_names(
@@ -74,7 +151,22 @@ impl Speeds {
                 "some factors are for a type or a neighbour that the trace lacks, such as {it:?}"
             )
         });
-        Ok(warnings.into_iter().flatten().filter(|_| !self.kinds.is_empty()).chain(stray).collect())
+        let unused: BTreeSet<&str> = self
+            .rows
+            .keys()
+            .filter_map(|row| row.kind.as_deref())
+            .filter(|kind| !kinds.contains(kind))
+            .collect();
+        let unused = unused.first().map(|first| {
+            format!("no job is of {} of the table's kinds, such as {first:?}", unused.len())
+        });
+        Ok(warnings
+            .into_iter()
+            .flatten()
+            .filter(|_| !self.kinds.is_empty())
+            .chain(stray)
+            .chain(unused)
+            .collect())
     }
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is checked")]

@@ -2,7 +2,7 @@
 //!
 //! Source: sacct(1).
 
-use crate::jobs::units;
+use crate::mapped::units;
 use crate::records::plain;
 
 /// What a column holds.

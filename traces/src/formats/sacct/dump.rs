@@ -1,4 +1,4 @@
-//! The rows of `sacct`'s output: with bars or aligned, with one header, several or none.
+//! The rows of `sacct`'s output: with bars or another delimiter, or aligned, with one header, several or none.
 //!
 //! `sacct` neither quotes nor escapes. A quote is a plain character, and a bar or a line break too many belongs to a column
 //! of free text; the values of the other columns show to which.
@@ -9,7 +9,7 @@ use super::columns::{self, Content};
 use crate::doctor::{Examiner, FindingKind, Tally};
 use crate::error::{TraceError, quoted};
 use crate::input::{InputFile, Text};
-use crate::records::{Rows, Value, plain, rounded};
+use crate::records::{FIELD_BYTES_MAX, Rows, Value, plain, rounded};
 
 /// Our own limits: lines above the header, lines of one row, rows that show the columns without a header, columns, and
 /// steps of the search for the end of free text.
@@ -31,6 +31,8 @@ struct Layout {
 pub(super) struct Dump<'a> {
     file: &'a InputFile,
     text: String,
+    /// What stands between two fields. The comments call it a bar, whatever it is.
+    delimiter: String,
     broken_off: Option<String>,
     next: usize,
     /// The line on which the row begins, and the last one that was read.
@@ -62,16 +64,48 @@ fn spans(line: &str) -> Option<Vec<Range<usize>>> {
     Some(line.split(' ').map(span).filter(|it| !it.is_empty()).collect())
 }
 
+/// Returns the value of `sacct --delimiter`, if the header has one that ordinary tables do not have.
+fn own_delimiter(text: &str) -> Option<&str> {
+    text.split(['\n', '\r'])
+        .take(TITLE_COUNT_MAX)
+        .filter(|line| line.len() <= FIELD_BYTES_MAX)
+        .find_map(delimiter_of_header)
+}
+
+fn delimiter_of_header(header: &str) -> Option<&str> {
+    let delimiter =
+        header.split(|letter: char| letter.is_ascii_alphabetic()).find(|part| !part.is_empty())?;
+    let is_name = |name: &str| name.bytes().all(|letter| letter.is_ascii_alphabetic());
+    // A title or a job's name may have two such words too.
+    let is_header = header.split(delimiter).count() > 2
+        && header.split(delimiter).all(is_name)
+        && columns::is_header(header.split(delimiter));
+    (is_header && !["", ",", ";", "|", "-", "_", "/"].contains(&delimiter.trim()))
+        .then_some(delimiter)
+}
+
+/// Whether a dump has commas both between its fields and, without quotes, within the resources of its first row.
+fn has_clashing_commas(text: &str) -> bool {
+    let mut lines = text.lines();
+    lines.next().zip(lines.next()).is_some_and(|(header, row)| {
+        let width = |line: &str| line.trim_end_matches(',').matches(',').count();
+        header.split(',').any(|name| ["AllocTRES", "ReqTRES"].contains(&name))
+            && !text.contains('"')
+            && width(row) > width(header)
+    })
+}
+
 /// Whether a text begins like the output of `sacct` in a form that is no ordinary table.
 pub(super) fn is_aligned_or_bare(start: &str) -> bool {
     let lines: Vec<&str> = start.lines().take(TITLE_COUNT_MAX).collect();
     let is_aligned =
         |pair: &[&str]| spans(pair[1]).is_some() && columns::is_header(pair[0].split_whitespace());
     lines.windows(2).any(is_aligned)
+        || own_delimiter(start).is_some()
         || lines.iter().find(|it| !it.trim().is_empty()).is_some_and(|it| columns::is_row(it))
 }
 
-/// Opens a dump; `None` if the file is an ordinary table, as after `--delimiter` or a spreadsheet.
+/// Opens a dump; `None` if the file is an ordinary table, as after a spreadsheet.
 pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, TraceError> {
     if file.parquet()?.is_some() {
         return Ok(None);
@@ -82,8 +116,19 @@ pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
         let chunks = error.as_bytes().utf8_chunks();
         chunks.map(|it| it.valid().to_owned() + &"?".repeat(it.invalid().len())).collect()
     });
+    if super::json::is_one(&text) {
+        return super::json::open(file).map(Some);
+    }
+    if has_clashing_commas(&text) {
+        let problem = "its delimiter, the comma, also occurs within TRES: run sacct with --parsable2 and without --delimiter";
+        return Err(TraceError::Unreadable {
+            file: file.label.to_string(),
+            problem: problem.to_owned(),
+        });
+    }
     let mut dump = Dump {
         file,
+        delimiter: own_delimiter(&text).unwrap_or("|").to_owned(),
         text: if text.contains('\n') { text } else { text.replace('\r', "\n") },
         broken_off,
         next: 0,
@@ -103,6 +148,12 @@ pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
     let Some(layout) = dump.first_layout()? else { return Ok(None) };
     (dump.names, dump.is_wanted) = (layout.names.clone(), vec![false; layout.names.len()]);
     dump.take(layout)?;
+    // `--format=ALL,End` has a column twice, with the same values.
+    for column in 0..dump.names.len() {
+        if dump.positions[column] != Some(column) {
+            dump.names[column].clear();
+        }
+    }
     Ok(Some(Box::new(dump)))
 }
 
@@ -151,8 +202,8 @@ impl Dump<'_> {
         if own.bytes().any(|it| it.is_ascii_digit() || it == b'"') {
             return None;
         }
-        let (names, spans): (Vec<String>, _) = if own.contains('|') {
-            (own.split('|').map(|it| it.trim().to_owned()).collect(), Vec::new())
+        let (names, spans): (Vec<String>, _) = if own.contains(&self.delimiter) {
+            (own.split(&self.delimiter).map(|it| it.trim().to_owned()).collect(), Vec::new())
         } else {
             let names = own.split_whitespace().map(str::to_owned).collect();
             let dashes = self.next_line_if(|_, it| spans(it).is_some())?;
@@ -263,7 +314,11 @@ impl Dump<'_> {
 
     fn split_at_bars(&mut self, mut row: Range<usize>) -> Result<(), String> {
         let (first_line, width) = (self.last_line, self.layout.names.len());
-        let count = |text: &str| text.bytes().filter(|&it| it == b'|').count() + 1;
+        let bar = self.delimiter.clone();
+        let count = |text: &str| match bar.as_bytes() {
+            [byte] => memchr::memchr_iter(*byte, text.as_bytes()).count() + 1,
+            _ => text.split(&bar).count(),
+        };
         let has_free_text = self.layout.contents.contains(&Content::Free);
         let ends_free = self.layout.contents.last() == Some(&Content::Free);
         let mut field_count = count(&self.text[row.clone()]);
@@ -274,14 +329,16 @@ impl Dump<'_> {
                         .layout
                         .contents
                         .iter()
-                        .zip(next.split('|'))
+                        .zip(next.split(&bar))
                         .take_while(|it| *it.0 != Content::Free);
                     count(next) > 2 && pairs.all(|it| it.0.allows(it.1.trim()))
                 };
                 match field_count < width {
                     true => count(next) < width || !begins_row(),
                     false => {
-                        count(next) < width && !begins_row() && !columns::is_header(next.split('|'))
+                        count(next) < width
+                            && !begins_row()
+                            && !columns::is_header(next.split(&bar))
                     }
                 }
             };
@@ -295,10 +352,17 @@ impl Dump<'_> {
         }
         self.fields.clear();
         let mut from = row.start;
-        for field in self.text[row].split('|') {
-            self.fields.push(from..from + field.len());
-            from += field.len() + 1;
+        let bytes = self.text[row.clone()].as_bytes();
+        for offset in memchr::memchr_iter(bar.as_bytes()[0], bytes) {
+            if bar.len() > 1
+                && (row.start + offset < from || !bytes[offset..].starts_with(bar.as_bytes()))
+            {
+                continue;
+            }
+            self.fields.push(from..row.start + offset);
+            from = row.start + offset + bar.len();
         }
+        self.fields.push(from..row.end);
         let wrong = || format!("the row has {field_count} fields instead of {width}");
         if field_count == width && first_line == self.last_line {
             return Ok(());
@@ -441,6 +505,18 @@ impl Rows for Dump<'_> {
                 Value::Text(text)
             }
         }
+    }
+
+    fn may_contain(&self, text: &str) -> bool {
+        memchr::memmem::find(
+            self.text.get(self.next..).unwrap_or_default().as_bytes(),
+            text.as_bytes(),
+        )
+        .is_some()
+    }
+
+    fn length_bound(&self) -> usize {
+        self.fields.iter().map(Range::len).max().unwrap_or(0)
     }
 
     fn line(&self) -> u64 {

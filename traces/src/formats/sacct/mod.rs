@@ -4,16 +4,17 @@
 
 mod columns;
 mod dump;
+mod json;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::{Format, Probe};
-use crate::jobs::units::Kind;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
+use crate::mapped::units::Kind;
 use crate::records::rounded;
 use crate::submissions::Run;
 
@@ -31,6 +32,7 @@ fn recognises(probe: &Probe) -> bool {
         || probe.has_columns(&["JobID", "Submit"]) && has_any(&["NCPUS", "AllocCPUS"])
         || has_bars && probe.columns.iter().any(|it| it == "JobID")
         || dump::is_aligned_or_bare(&probe.start)
+        || json::is_one(&probe.start)
 }
 
 pub(crate) const PRESET: Preset = Preset {
@@ -116,6 +118,7 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
             job.milli_gpu = gpus_in(&text, node_count).ok_or_else(|| wrong(at))?;
         }
     }
+    job.gpu_type = requested_gpu_types(extra);
     if job.milli_cpu.unwrap_or(0) == 0 {
         job.milli_cpu =
             extra.number(CPUS)?.map(|cpus| rounded(cpus.clamp(0.0, 1e9) * 1e3).unsigned_abs());
@@ -150,6 +153,22 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
         }
     }
     Ok(true)
+}
+
+/// Returns the GPU types in `ReqTRES` or `ReqGRES`. A type in `AllocTRES` alone is what Slurm chose, and no request.
+fn requested_gpu_types(extra: &Extra<'_>) -> Option<Box<str>> {
+    let [tres, gres] =
+        [REQUESTED, REQUESTED_GRES].map(|column| extra.text(column).unwrap_or_default());
+    let of_tres =
+        tres.split(',').filter_map(|item| Some(item.strip_prefix("gres/gpu:")?.split_once('=')?.0));
+    let of_gres = gres.split(',').filter_map(|item| {
+        let rest = item.split('(').next()?.split_once("gpu:")?.1.trim_start_matches("no_consume:");
+        rest.split([':', '='])
+            .next()
+            .filter(|name| !name.is_empty() && rest.parse::<u32>().is_err())
+    });
+    let types: BTreeSet<&str> = of_tres.chain(of_gres).collect();
+    (!types.is_empty()).then(|| Vec::from_iter(types).join("|").into())
 }
 
 /// `Elapsed` is the run time: it leaves out suspensions, and does not change with the clocks as `Start` and `End` do.
@@ -264,6 +283,11 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
         let first = jobs.rows[rows[0]].clone();
         let is_apart = rows.iter().any(|&at| jobs.rows[at].partition != first.partition);
         let has_one_wish = rows.iter().all(|&at| jobs.rows[at].features == first.features);
+        let has_one_gpu_type = rows.iter().all(|&at| jobs.rows[at].gpu_type == first.gpu_type);
+        if !has_one_gpu_type {
+            let note = "heterogeneous jobs of which only some components ask for a GPU type, and which may use any GPU";
+            jobs.remark(examiner, FindingKind::OrphanConstraint, note, &first);
+        }
         let note = match is_apart {
             true => {
                 "heterogeneous jobs in several partitions, read as gangs that may use all machines"
@@ -283,6 +307,7 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
             job.partition = if is_apart { 0 } else { job.partition };
             // One gang has one set of rules.
             job.features = if has_one_wish { job.features } else { 0 };
+            job.gpu_type.take_if(|_| !has_one_gpu_type);
         }
     }
 }

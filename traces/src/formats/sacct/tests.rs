@@ -169,7 +169,7 @@ fn a_node_with_mig_instances_is_divided() {
         .machines
         .iter()
         .map(|it| (it.capacity.cpu.0, it.capacity.gpu_count, it.attributes.len()));
-    assert_eq!(sizes.collect::<Vec<_>>(), [(24_000, 14, 2); 2]);
+    assert_eq!(sizes.collect::<Vec<_>>(), [(24_000, 14, 3); 2], "two partitions and the GPU type");
     assert!(notes(&history).contains("28 GPUs become 2 times 14"));
 }
 

@@ -128,6 +128,7 @@ impl Reading {
         let Some([idle_watts, peak_watts]) = self.terms.power else { return };
         let history = kernel.setup.history;
         let mut micro_cores = 0;
+        let mut milli_gpus = 0;
         for task in kernel.tasks_on(machine).filter(|&task| kernel.tasks[task].is_running()) {
             let key = original(kernel.setup.life(task).key);
             let measured = history.usage.as_ref().and_then(|usage| usage.cores(key, at_us));
@@ -138,12 +139,18 @@ impl Reading {
                     first_step.map_or(u64::MAX, |step| step.time_us),
                 )
             });
+            milli_gpus += kernel.tasks[task].load.milli_gpu;
             micro_cores += (cores * 1e6).round() as u128;
             self.valid_until_us = self.valid_until_us.min(until_us);
         }
 
-        let milli_cores = history.cell.machine(machine).capacity.cpu.0.max(1);
-        let load = (micro_cores as f64 / 1e3 / milli_cores as f64).min(1.0);
+        let capacity = &history.cell.machine(machine).capacity;
+        let load = if kernel.setup.scenario.has_gpu_power && capacity.gpu_count > 0 {
+            milli_gpus as f64 / 1e3 / f64::from(capacity.gpu_count)
+        } else {
+            micro_cores as f64 / 1e3 / capacity.cpu.0.max(1) as f64
+        };
+        let load = load.min(1.0);
         let share_of_peak = if kernel.setup.scenario.has_sqrt_power { load.sqrt() } else { load };
         self.rates.microwatts =
             ((idle_watts + (peak_watts - idle_watts) * share_of_peak) * 1e6).round() as i128;

@@ -4,6 +4,12 @@ use jiff::civil::{DateTime, Time};
 use jiff::tz::Offset;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
+use super::schema::is_quotient;
+use super::{month_names, rates, words};
+
+/// The usual name of a unit, and its size in ours.
+pub(crate) type Unit = (&'static str, f64);
+
 /// What a field holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -15,6 +21,15 @@ pub(crate) enum Kind {
     /// Cores or GPUs, in thousandths.
     Devices,
     Bytes,
+    /// Per hour, in any one currency.
+    Price,
+    Watts,
+    /// Grams of CO₂ per kilowatt-hour.
+    Intensity,
+    /// Steps per second, or a speed relative to 1.
+    Speed,
+    /// A real number without a unit.
+    Number,
 }
 
 /// The order of a date with slashes.
@@ -46,19 +61,66 @@ const BYTES: &[(&[&str], f64)] = &[
     (&["gib", "gi"], 1_073_741_824.0),
     (&["tib", "ti"], 1_099_511_627_776.0),
 ];
+const WATTS: &[(&[&str], f64)] = &[(&["w", "watt", "watts"], 1.0), (&["kw", "kilowatts"], 1e3)];
+
+/// Words for one core or GPU that are known after a number, but not in the name of a column.
+pub(super) const DEVICE_WORDS: [&str; 6] = ["vcpus", "vcpu", "cpus", "cpu", "core", "gpu"];
 
 impl Kind {
+    /// Whether values are real numbers. Those of the other kinds are rounded to whole ones in our unit.
+    pub(super) const fn is_real(self) -> bool {
+        matches!(self, Self::Price | Self::Watts | Self::Intensity | Self::Speed | Self::Number)
+    }
+
+    /// Returns the unit that the name of a column states, as in `Total memory (GiB)` or `Monthly cost`.
+    pub(crate) fn unit_in_name(self, column: &str) -> Option<Unit> {
+        if self == Self::Intensity {
+            return rates::intensity_unit(column);
+        }
+        if self == Self::Price {
+            // In `1 year reserved`, the period is not that of the price.
+            let words = words(column);
+            let named = words.iter().filter(|word| word.ends_with("ly") || *word == "annual");
+            let last = words.iter().rev().take(2).filter(|_| is_quotient(column));
+            return named.chain(last).find_map(|word| rates::PriceMarks::parse(word)?.period);
+        }
+        if self == Self::Speed && !is_quotient(column) {
+            return None;
+        }
+        let mut parts = column.rsplit(|letter: char| !letter.is_alphanumeric());
+        self.unit(parts.find(|part| !part.is_empty()).filter(|last| *last != column)?)
+    }
+
     const fn units(self) -> &'static [(&'static [&'static str], f64)] {
         match self {
             Self::Instant | Self::Duration => TIME,
             Self::Devices => DEVICES,
             Self::Bytes => BYTES,
-            Self::Text | Self::Count => &[],
+            Self::Watts => WATTS,
+            Self::Text
+            | Self::Count
+            | Self::Price
+            | Self::Intensity
+            | Self::Speed
+            | Self::Number => &[],
         }
     }
 
     /// Returns the usual name of a unit, and its size in ours.
-    pub(crate) fn unit(self, name: &str) -> Option<(&'static str, f64)> {
+    pub(crate) fn unit(self, name: &str) -> Option<Unit> {
+        match self {
+            Self::Price => return rates::price_unit(name),
+            Self::Intensity => return rates::intensity_unit(name),
+            Self::Speed => return rates::speed_unit(name),
+            Self::Text
+            | Self::Count
+            | Self::Instant
+            | Self::Duration
+            | Self::Devices
+            | Self::Bytes
+            | Self::Watts
+            | Self::Number => {}
+        }
         let name = name.trim().to_lowercase();
         let found = self.units().iter().find(|(names, _)| names.contains(&&*name));
         found.map(|(names, size)| (names[0], *size))
@@ -67,20 +129,37 @@ impl Kind {
     pub(crate) fn unit_names(self) -> String {
         let dates = ["dmy", "mdy", "serial"].into_iter().filter(|_| self == Self::Instant);
         let names = self.units().iter().map(|(names, _)| shown(names[0]));
-        let names: Vec<String> = names.chain(dates.map(str::to_owned)).collect();
+        let periods = rates::period_names().filter(|_| matches!(self, Self::Price | Self::Speed));
+        let intensities =
+            rates::INTENSITIES.iter().map(|(name, _)| *name).filter(|_| self == Self::Intensity);
+        let names: Vec<String> =
+            names.chain(dates.chain(periods).chain(intensities).map(str::to_owned)).collect();
         if names.is_empty() { "none".to_owned() } else { names.join(", ") }
     }
 }
 
 /// Returns a unit as people write it.
 pub(crate) fn shown(unit: &str) -> String {
-    if unit.ends_with('b') { unit.to_uppercase().replace('I', "i") } else { unit.to_owned() }
+    if unit.ends_with('b') {
+        unit.to_uppercase().replace('I', "i")
+    } else if unit.ends_with('w') {
+        unit.replace('w', "W")
+    } else {
+        unit.to_owned()
+    }
 }
 
 /// Splits an amount such as `16 GiB` or `500m`. The number may have a decimal comma.
 pub(crate) fn with_unit(text: &str, kind: Kind) -> Option<(&str, f64)> {
-    let at = text.rfind(|c: char| c.is_ascii_digit())? + 1;
-    Some((&text[..at], kind.unit(&text[at..])?.1))
+    // Vantage writes `2 vCPUs for a 1h 12m burst`.
+    let text = text
+        .split_once(" for a")
+        .filter(|_| text.ends_with("burst"))
+        .map_or(text, |(amount, _)| amount);
+    let (number, unit) = text.split_at(text.rfind(|c: char| c.is_ascii_digit())? + 1);
+    let is_device = kind == Kind::Devices
+        && DEVICE_WORDS.iter().any(|word| word.eq_ignore_ascii_case(unit.trim()));
+    Some((number, if is_device { 1e3 } else { kind.unit(unit)?.1 }))
 }
 
 /// Why a text is no date.
@@ -104,6 +183,9 @@ pub(crate) fn instant(text: &str, order: Option<DateOrder>) -> Result<i64, NoDat
     if let Some(time) = iso {
         return Ok(time.as_microsecond());
     }
+    if let Some(us) = month_names::instant(text) {
+        return Ok(us);
+    }
     // As spreadsheets write them: `3/1/2025 9:00 AM`, `01.03.2025 09:00:00`, `2025/03/01 9:00`.
     let (day, clock) = text.split_once([' ', 'T']).unwrap_or((text, "0:00"));
     let parts: Vec<&str> = day.trim_end_matches(',').split(['/', '.', '-']).collect();
@@ -111,9 +193,9 @@ pub(crate) fn instant(text: &str, order: Option<DateOrder>) -> Result<i64, NoDat
     let [year, month, day_of_month] = match order {
         _ if a.len() == 4 => [a, b, c],
         None if day.contains('.') => [c, b, a],
+        None if parts.iter().any(|part| part.parse::<u16>().is_err()) => return Err(NoDate::Wrong),
         None if c.len() == 2 => return Err(NoDate::ShortYear),
-        None if parts.iter().all(|it| it.parse::<u16>().is_ok()) => return Err(NoDate::NeedsOrder),
-        None => return Err(NoDate::Wrong),
+        None => return Err(NoDate::NeedsOrder),
         Some(DateOrder::DayFirst) => [c, b, a],
         Some(DateOrder::MonthFirst) => [c, a, b],
     };
@@ -121,11 +203,14 @@ pub(crate) fn instant(text: &str, order: Option<DateOrder>) -> Result<i64, NoDat
         let century = if year.len() == 2 { 2000 } else { 0 };
         let (year, month) = (year.parse::<i16>().ok()? + century, month.parse().ok()?);
         let date = jiff::civil::Date::new(year, month, day_of_month.parse().ok()?).ok()?;
-        let formats = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
-        let time = formats.iter().find_map(|format| Time::strptime(format, clock.trim()).ok())?;
-        in_utc(date.to_datetime(time))
+        in_utc(date.to_datetime(time_of_day(clock)?))
     };
     time().map(Timestamp::as_microsecond).ok_or(NoDate::Wrong)
+}
+
+pub(super) fn time_of_day(clock: &str) -> Option<Time> {
+    let formats = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
+    formats.iter().find_map(|format| Time::strptime(format, clock.trim()).ok())
 }
 
 /// Parses a duration, in microseconds: `1-02:03:04` of Slurm, `1 days 02:03:04` of pandas, or `1h30m`. `1:30` is

@@ -1,0 +1,134 @@
+//! The table of `--carbon`: which of its columns is the intensity, and in which unit.
+
+use cell::cost::Series;
+
+use super::{SPOT, SeriesOptions, TIME_FIELD, clock, read_samples, series_of, value_columns};
+use crate::doctor::Examiner;
+use crate::error::{TraceError, quoted};
+use crate::history::History;
+use crate::input::{self, InputFile};
+use crate::mapped::units::Kind;
+use crate::mapped::{Field, Opening, Schema, Table, pasteable, with_date_order, words};
+use crate::remarks::Remarks;
+
+/// The intensity has no usual name, because a table with several intensities needs the user's choice.
+const SCHEMA: Schema = Schema {
+    prefix: "carbon.",
+    fields: &[
+        TIME_FIELD,
+        Field::new("intensity", Kind::Intensity, ""),
+        Field::new("unit", Kind::Text, "").or_tentatively("unit units"),
+    ],
+    ..SPOT
+};
+const INTENSITY: usize = 1;
+const UNIT: usize = 2;
+
+/// A series that never reaches the first value is hardly in grams per kWh, and neither is one that exceeds the second. Lignite,
+/// the dirtiest fuel, emits about 1,200 g.
+const PLAUSIBLE_PEAKS: [f64; 2] = [2.0, 1500.0];
+
+/// Reads a carbon intensity in grams per kWh, on a history's clock.
+///
+/// # Errors
+/// As [`read`](super::read), and if the table has several intensities and neither `column` nor the options name one.
+pub fn read_carbon(
+    path: &str,
+    column: Option<&str>,
+    history: &History,
+    options: &SeriesOptions,
+) -> Result<(Series, Remarks), TraceError> {
+    let file = InputFile::read(&input::path(path))?;
+    let choices = options.table.choices(&SCHEMA, path)?;
+    let mut examiner = Examiner::new(options.table.read);
+    let (mut samples, doubts) = with_date_order(&mut examiner, |order, examiner| {
+        let mut table = Opening { order, ..Opening::new(&SCHEMA, &choices) }.open(&file)?;
+        table.check_required()?;
+        let field = intensity_field(&mut table, path, column)?;
+        table.report_columns(examiner);
+        let lacks_unit = table.mapping.lacks_unit(field);
+        let samples = read_samples(&mut table, &[field], lacks_unit.then_some(UNIT), examiner)?;
+        let peak = samples.rows.iter().map(|sample| sample.values[0]).fold(0.0, f64::max);
+        let doubt = doubt_about_unit(table.mapping.column_name(&table.records, field), peak);
+        Ok((
+            samples,
+            [doubt.filter(|_| lacks_unit && !table.mapping.has(UNIT)), table.advice_about_places()],
+        ))
+    })?;
+
+    let mut remarks = Remarks::of(examiner);
+    let warnings = &mut remarks.warnings;
+    warnings.extend(doubts.iter().flatten().map(|doubt| format!("{}: {doubt}", file.label)));
+    let coverage = clock::set(&mut samples, &file, history, options, warnings)?;
+    coverage.warn_of_early_end(warnings);
+    coverage.warn_of_gap(warnings);
+    Ok((series_of(&samples, 0), remarks))
+}
+
+/// Maps the intensity, unless `--columns` has, and returns its field.
+fn intensity_field(
+    table: &mut Table<'_>,
+    path: &str,
+    named: Option<&str>,
+) -> Result<usize, TraceError> {
+    let wrong = |problem| TraceError::Unreadable { file: path.to_owned(), problem };
+    let column = match named {
+        Some(name)
+            if table.mapping.has(INTENSITY)
+                && table.records.column(name)? != table.mapping.column(INTENSITY) =>
+        {
+            return Err(wrong(format!("--columns names another intensity than {}", quoted(name))));
+        }
+        _ if table.mapping.has(INTENSITY) => return Ok(INTENSITY),
+        Some(name) => name.to_owned(),
+        None => {
+            let mut columns = value_columns(table, &names_intensity)?;
+            if columns.iter().any(|column| names_intensity(&column.name)) {
+                columns.retain(|column| names_intensity(&column.name));
+            }
+            let first = columns.first().ok_or_else(|| {
+                wrong("it has no values: no column besides the time has numbers".to_owned())
+            })?;
+            let unit = |name| Kind::Intensity.unit_in_name(name);
+            if columns.iter().any(|column| {
+                column.digest != first.digest || unit(&column.name) != unit(&first.name)
+            }) {
+                let names: Vec<String> =
+                    columns.iter().take(80).map(|column| quoted(&column.name)).collect();
+                let (count, names, example) =
+                    (columns.len(), names.join(", "), pasteable(&first.name));
+                return Err(wrong(format!(
+                    "it has {count} series, {names}: name one, as in {path}:{example}, or add --columns carbon.intensity={example}"
+                )));
+            }
+            first.name.clone()
+        }
+    };
+    table.mapping.add(SCHEMA.fields[INTENSITY], &column, &mut table.records)
+}
+
+fn names_intensity(column: &str) -> bool {
+    let is_telling = |word: &String| ["intensity", "moer", "aoer"].contains(&word.as_str());
+    Kind::Intensity.unit_in_name(column).is_some() || words(column).iter().any(is_telling)
+}
+
+fn doubt_about_unit(column: &str, peak: f64) -> Option<String> {
+    let [least, most] = PLAUSIBLE_PEAKS;
+    let read_as = format!("`{column}` is read as grams per kWh");
+    let (reason, likely) = if column.contains('/') {
+        return Some(format!(
+            "{read_as}, because its unit is none of {}",
+            Kind::Intensity.unit_names()
+        ));
+    } else if peak > 0.0 && !(least..=most).contains(&peak) {
+        (format!("its highest value is {peak}"), if peak < least { "kg/kWh" } else { "lb/MWh" })
+    } else if words(column).iter().any(|word| word == "moer") {
+        ("WattTime gives a MOER in pounds per MWh".to_owned(), "lb/MWh")
+    } else {
+        return None;
+    };
+    let option = pasteable(column);
+    Some(format!(
+        "{read_as}, but {reason}; if its unit is {likely}, add --columns carbon.intensity={option}:{likely}"
+    ))
+}
