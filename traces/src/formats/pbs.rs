@@ -10,7 +10,8 @@ use crate::error::{TraceError, quoted};
 use crate::format::Format;
 use crate::input::{InputFile, Text};
 use crate::jobs::{self, Preset};
-use crate::records::{Rows, Value};
+use crate::mapped::units;
+use crate::records::{Rows, Value, rounded};
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [
@@ -32,13 +33,23 @@ pub(crate) const PRESET: Preset = Preset {
         "hosts=exec_host",
         "state=Exit_status",
     ],
+    extra: &["run_time_if_suspended", "gpu_type"],
+    adjust: |job, extra| {
+        job.gpu_type = extra.text(1).map(Into::into);
+        if let Some(seconds) = extra.number(0)? {
+            job.duration = Some(rounded(seconds * 1e6).unsigned_abs());
+            let rows = "jobs that seem to have been suspended, taken to run for their resources_used.walltime";
+            extra.remark(FindingKind::ImputedValue, rows, job);
+        }
+        Ok(true)
+    },
     rows: |file| Ok(Some(Box::new(Log::open(file)?))),
     gpu_advice: "they are read from ngpus, gpus and gpu in Resource_List",
     ..Preset::PLAIN
 };
 
 /// The columns that the records become. Amounts are for the whole job.
-const COLUMNS: [&str; 15] = [
+const COLUMNS: [&str; 17] = [
     "id",
     "user",
     "account",
@@ -54,10 +65,18 @@ const COLUMNS: [&str; 15] = [
     "ncpus",
     "ngpus",
     "mem",
+    "run_time_if_suspended",
+    "gpu_type",
 ];
 
+const USED_WALLTIME: &str = "resources_used.walltime";
+
+/// Most time between a job's start and end that is taken for its prologue and epilogue, in which it holds its nodes. Our guess.
+const OVERHEAD_SECONDS_MAX: f64 = 120.0;
+
 /// The keys of `Resource_List` that are read.
-const RESOURCES: &str = "walltime nodes select nodect ncpus procs ngpus gpus gpu mem pmem";
+const RESOURCES: &str =
+    "walltime nodes select nodect ncpus procs ngpus gpus gpu gpu_type gpu_model mem pmem";
 
 /// Most unread keys that are kept for the report.
 const UNREAD_COUNT_MAX: usize = 1000;
@@ -71,6 +90,46 @@ fn record(line: &str) -> Option<[&str; 3]> {
         && is_kind
         && (pairs.trim().is_empty() || pairs.contains([':', '=']) || !pairs.contains(';')))
     .then_some([kind, id, pairs])
+}
+
+/// Splits `KEY=VALUE …`. PBS quotes an account, and any value with blanks. Source: `server/accounting.c` of OpenPBS.
+fn split_pairs(mut rest: &str) -> BTreeMap<&str, &str> {
+    let mut pairs = BTreeMap::new();
+    while let Some((before, after)) = rest.split_once('=') {
+        let quoted = ['"', '\''].into_iter().find_map(|quote| {
+            let (value, rest) = after.strip_prefix(quote)?.split_once(quote)?;
+            rest.chars().next().is_none_or(char::is_whitespace).then_some((value, rest))
+        });
+        let value;
+        (value, rest) =
+            quoted.or_else(|| after.split_once(char::is_whitespace)).unwrap_or((after, ""));
+        pairs.insert(before.rsplit(char::is_whitespace).next().unwrap_or(before), value);
+    }
+    pairs
+}
+
+/// Returns the seconds that a job ran, if it was suspended: PBS then stops its wall time, but not `end` minus `start`.
+/// Source: `stop_walltime` in OpenPBS.
+fn run_time_if_suspended(pairs: &BTreeMap<&str, &str>) -> Option<f64> {
+    let seconds = |key| pairs.get(key)?.parse::<f64>().ok().filter(|&seconds| seconds > 0.0);
+    let used = seconds(USED_WALLTIME)
+        .or_else(|| Some(units::duration(pairs.get(USED_WALLTIME)?)? / 1e6))?;
+    (used > 0.0 && seconds("end")? - seconds("start")? > used + OVERHEAD_SECONDS_MAX)
+        .then_some(used)
+}
+
+/// Returns the GPU types that a job asks for, with bars between them. Sites define such a resource themselves, under these names.
+fn gpu_types(pairs: &BTreeMap<&str, &str>) -> String {
+    let chunks =
+        pairs.get("Resource_List.select").into_iter().flat_map(|select| select.split([':', '+']));
+    let of_job =
+        pairs.iter().filter_map(|(key, value)| Some((key.strip_prefix("Resource_List.")?, *value)));
+    let all = chunks.filter_map(|pair| pair.split_once('=')).chain(of_job);
+    let types: BTreeSet<&str> = all
+        .filter(|(key, _)| ["gpu_type", "gpu_model"].contains(key))
+        .map(|(_, name)| name)
+        .collect();
+    Vec::from_iter(types).join("|")
 }
 
 /// Parses a size, whose units are powers of 1024 of bytes, or of words of eight bytes.
@@ -144,6 +203,7 @@ struct Log<'a> {
     row: Vec<String>,
     unread: BTreeSet<String>,
     other_records: Tally,
+    has_suspended_job: bool,
 }
 
 impl<'a> Log<'a> {
@@ -152,7 +212,18 @@ impl<'a> Log<'a> {
         let (row, unread, other_records) = Default::default();
         let text = file.text()?;
         let line_end = if text.bytes.contains(&b'\n') { b'\n' } else { b'\r' };
-        Ok(Self { file, text, line_end, next: 0, line: 0, names, row, unread, other_records })
+        Ok(Self {
+            file,
+            text,
+            line_end,
+            next: 0,
+            line: 0,
+            names,
+            row,
+            unread,
+            other_records,
+            has_suspended_job: false,
+        })
     }
 }
 
@@ -186,7 +257,12 @@ fn row<'a>(id: &str, pairs: &BTreeMap<&'a str, &'a str>) -> Result<Vec<String>, 
     let walltime = listed(&["walltime"]).map_or("", |it| *it.1);
     let texts = [id.to_owned()].into_iter().chain(COLUMNS[1..8].iter().map(|key| own(key)));
     let texts = texts.chain([walltime.to_owned(), state.to_owned(), hosts.join(",")]);
-    Ok(texts.chain([nodes, cpus, gpus, ram].map(|it| it.to_string())).collect())
+    let run_time =
+        run_time_if_suspended(pairs).map_or(String::new(), |seconds| seconds.to_string());
+    Ok(texts
+        .chain([nodes, cpus, gpus, ram].map(|it| it.to_string()))
+        .chain([run_time, gpu_types(pairs)])
+        .collect())
 }
 
 impl Rows for Log<'_> {
@@ -223,8 +299,7 @@ impl Rows for Log<'_> {
                     self.other_records.add(line, || format!("{kind} of {id}"))
                 }
                 Some([_, id, pairs]) => {
-                    let pairs: BTreeMap<&str, &str> =
-                        pairs.split_whitespace().filter_map(|it| it.split_once('=')).collect();
+                    let pairs = split_pairs(pairs);
                     for key in pairs
                         .keys()
                         .filter(|key| !COLUMNS.contains(key) && !self.unread.contains(**key))
@@ -237,6 +312,7 @@ impl Rows for Log<'_> {
                             self.unread.insert((*key).to_owned());
                         }
                     }
+                    self.has_suspended_job |= run_time_if_suspended(&pairs).is_some();
                     let wrong = |(field, value)| TraceError::Field {
                         file,
                         line,
@@ -258,6 +334,7 @@ impl Rows for Log<'_> {
     }
 
     fn report(&mut self, examiner: &mut Examiner) {
+        self.unread.retain(|key| key != USED_WALLTIME || !self.has_suspended_job);
         examiner.tell_unread(&self.file.label, self.unread.iter().map(String::as_str));
         let note = "records that are not the end of a job, left out, and with them jobs that had not ended";
         examiner.remark_all(
@@ -285,6 +362,23 @@ mod tests {
             );
             assert_eq!(history.unwrap().lives.len(), 2, "{end:?}");
         }
+    }
+
+    #[test]
+    fn quoted_values_suspensions_and_gpu_types_are_read() {
+        let pairs = split_pairs(
+            "account=\"lab one\" start=100 end=7900 resources_used.walltime=00:10:00 Resource_List.select=1:gpu_type=a100",
+        );
+        assert_eq!(
+            (pairs["account"], run_time_if_suspended(&pairs), &*gpu_types(&pairs)),
+            ("lab one", Some(600.0), "a100")
+        );
+        assert_eq!(
+            run_time_if_suspended(&split_pairs(
+                "start=100 end=730 resources_used.walltime=00:10:00"
+            )),
+            None
+        );
     }
 
     #[test]
