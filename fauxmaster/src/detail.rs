@@ -75,7 +75,12 @@ impl Detail {
                 .lines(|kind| matches!(kind, FindingKind::SkippedRow | FindingKind::BrokenOffFile));
             notes.sort_by_key(|note| {
                 let routine = ROUTINE_NOTES.iter().position(|phrase| note.contains(phrase));
-                (!lost_rows.contains(note), !note.contains("left out"), routine)
+                (
+                    !note.contains(": in total "),
+                    !lost_rows.contains(note),
+                    !note.contains("left out"),
+                    routine,
+                )
             });
             notes = shortened(notes, BRIEF_NOTES_MAX, "more note");
         }
