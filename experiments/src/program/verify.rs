@@ -92,6 +92,16 @@ fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
     judge(folder, &manifest, &outputs)
 }
 
+/// Phrases of warnings that released versions did not give. A report without them can still be verified.
+const NEWER_WARNINGS: [&str; 6] = [
+    "--power-model gpu",
+    "look like throughputs",
+    "of the table's kinds",
+    "is read as grams per kWh",
+    "ends before the trace begins",
+    "one value holds in that gap",
+];
+
 fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
     let manifest: Manifest<ReplayDesign> = Manifest::read(folder)?;
     let plan = ReplayPlan::of_design(manifest.flags.clone()).context("flags of the manifest")?;
@@ -114,8 +124,14 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
         let rows = run.loads.iter_mut().flat_map(|it| &mut it.1).chain(&mut run.rows);
         let reports = rows.flat_map(|row| &mut row.reports).chain(&mut run.recorded);
         let has_peak = stored["rows"][0].get("peak_offered_load").is_some();
+        let stored_text = stored.to_string();
         for report in reports {
             report.metrics.retain(|key| keys.contains_key(key));
+            report.warnings.retain(|warning| {
+                NEWER_WARNINGS
+                    .iter()
+                    .all(|phrase| !warning.contains(phrase) || stored_text.contains(phrase))
+            });
             if keys.get("wait_s").is_none_or(|it| it.get("by_width").is_none()) {
                 report.metrics.drop_widths();
             }
