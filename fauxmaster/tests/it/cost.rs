@@ -228,7 +228,7 @@ fn every_autoscaler_ends_all_jobs_beside_other_options_and_over_pauses() {
 #[test]
 fn bad_terms_and_options_without_their_machines_are_refused() {
     let site = site("a,0,100,1");
-    site.write("bad.csv", ["type,cpu,price", "a,1,1", "b,1,$2"]);
+    site.write("bad.csv", ["type,cpu,price", "a,1,1", "b,1,dear"]);
     site.write("late.csv", ["time,grams", "50,1"]);
     for (options, said) in [
         ("--cluster 1:cpu=1,price=-1", "price=-1 is no number"),

@@ -54,7 +54,7 @@ const ELSEWHERE: &str = "--trace --lenient --quiet --brief --full --policy --rec
     --schedulers --service-decision-time --conflicts --commit --cluster --columns --from --for --export --hash-names \
     --oracle --preemption-cost --weights --half-life --thresholds --gang-rack --per-processor \
     --migrate --migration-budget --fewest-machines --slurm-conf --ignore-settings --speeds --cpu-contention --checkpoint-interval \
-    --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon --check-invariants --attempts --rentals \
+    --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon --series-start --speeds-relative-to --check-invariants --attempts --rentals \
 --usage --right-size --max-cpu-unserved --max-memory-shortage --redeploy --spread-services --taint-gpu-nodes --whole-gpus";
 
 pub(crate) fn sites() -> [Site; 4] {

@@ -81,10 +81,10 @@ fn rows_name_a_service_or_its_rows_and_other_tasks_use_their_requests() {
 fn a_wrong_table_is_refused_with_its_line_and_field() {
     for (usage, message) in [
         ("id,time,cpu a,0,1", "usage.csv:1: field `ram`"),
-        ("time,cpu,ram 0,1,1Gi", "needs `id` or `service`"),
+        ("time,cpu,ram 0,1,1Gi", "--columns usage.id=COLUMN"),
         ("id,time,cpu,ram a,0,-1,1Gi", "usage.csv:2: field `cpu`"),
         ("id,time,cpu,ram a,0,,1Gi", "usage.csv:2: field `cpu`: has no value"),
-        ("id,time,cpu,ram a,0,1,4", "ram_gib"),
+        ("id,time,cpu,ram a,0,1,4", "--columns usage.ram=ram:GiB"),
         ("id,time,cpu,ram a,2025-03-01,1,1Gi", "the trace has no dates"),
         ("id,time,cpu,ram a,5,1,1Gi a,5,2,1Gi", "usage.csv:3: field `time`"),
         ("id,service,time,cpu,ram ,web,0,1,1Gi a,web,0,1,1Gi", "usage as a whole, in line 2"),

@@ -101,6 +101,8 @@ fn samples(name: &str, kind: &str) -> &'static str {
         ("checkpoint-interval", _) => "100s 5m",
         ("offered-load", _) => "0.7 1.1",
         ("speeds", _) => "@/speeds.csv",
+        ("speeds-relative-to", _) => "a b",
+        ("series-start", _) => "2025-03-04",
         ("spot-series", _) => "@/spot.csv",
         ("usage", _) => "@/usage.csv @/usage.csv model",
         ("right-size", _) => "p90 peak,cpu=0.5,ram=0.8",
