@@ -64,6 +64,15 @@ begin() {
             <(table '{"collection_id":"1"}' '{"time":"700000000","type":"3","collection_id":"1"}') >"$2/google-2019"
         trace 17 $jobs >"$2/window"
         trace 18 $jobs >"$2/recognised"
+        trace 7 <(table 'NodeName=n CPUTot=8' ' Gres=gpu:t4:2 RealMemory=900 Partitions=a') \
+            <(table 'JobID|#Submit|#Start|#End|#ReqTRES' '1|#5|#6|#9|#gres/gpu:t4=1') >"$2/scontrol"
+        trace 7 <(table 'NODELIST NODES CPUS' 'n[1-2] 2 8' 'm 1 4') \
+            <(echo '{"jobs":[{"job_id":1,"time":{"submission":5,"start":6,"end":9},"tres":{"allocated":[{"type":"node","count":3}]}}]}') \
+            >"$2/sacct-json"
+        trace 21 <(echo '01/01/2024 01:00:00;E;1;account="a b" ctime=5 start=5 end=900 resources_used.walltime=00:01:00') >"$2/pbs"
+        trace 26 <(table 'API Name,vCPUs,Memory,On Demand,Region' ,,GiB,, {a,Total}',2 vCPUs,4,1.5 EUR daily,x') $jobs >"$2/prices"
+        trace 27 <(table time,zone,lbs/MWh '"Mar 3, 2025 9:00 AM",'{a,b},900 Average,,900) >"$2/series"
+        trace 27 <(table id,time,cpu,ram,kind,type,speed 'a,0,1,2Gi,k,t,5 it/s') >"$2/usage-and-speeds"
         ;;
     esac
 }

@@ -6,10 +6,11 @@ use std::fs;
 
 use libfuzzer_sys::fuzz_target;
 use traces::history::HistoryOptions;
+use traces::internal::{SeriesOptions, TableOptions, read_carbon, read_spot_supply, read_usage};
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
-const FORMATS: [(&str, [&str; 2]); 26] = [
+const FORMATS: [(&str, [&str; 2]); 28] = [
     ("google-2011-t0:DIR", ["cell_t0_machines.csv", "cell_t0_tasks.csv"]),
     ("google-2011:DIR", ["machine_events/part-0.csv", "task_events/part-0.csv"]),
     ("openb:DIR/nodes.csv,DIR/pods.csv", ["nodes.csv", "pods.csv"]),
@@ -36,7 +37,25 @@ const FORMATS: [(&str, [&str; 2]); 26] = [
     ("sacct:DIR/jobs --slurm-conf DIR/slurm.conf", ["slurm.conf", "jobs"]),
     ("google-2011-services:DIR", ["jobs.csv", "usage.csv"]),
     ("bitbrains:DIR", ["tasks.csv", "fragments.csv"]),
+    ("jobs:DIR/jobs --catalogue DIR/table", ["table", "jobs"]),
+    (BESIDE_JOBS, ["table", "unused"]),
 ];
+
+/// The source for which the first file is read as each kind of table beside a trace.
+const BESIDE_JOBS: &str = "jobs:DIR/sound --cluster 1:cpu=8";
+
+fn check_side_tables(folder: &str, source: &str, read: ReadOptions) {
+    let jobs = "id,submit,duration\na,2025-03-04 00:00,1h";
+    fs::write(format!("{folder}/sound"), jobs).expect("the file can be written");
+    let history = traces::history(source, read, HistoryOptions::default());
+    let mut history = history.expect("the jobs are sound");
+    let path = format!("{folder}/table");
+    let options = SeriesOptions { table: TableOptions::of(source, read), start: None };
+    check(read_carbon(&path, None, &history, &options));
+    check(read_spot_supply(&path, &history, &options));
+    check(traces::speeds::read_with(&path, &mut Default::default(), &options.table));
+    check(read_usage(&path, &mut history, &options.table));
+}
 
 fn check<T>(read: Result<T, TraceError>) {
     if let Err(error) = read {
@@ -57,8 +76,13 @@ fuzz_target!(|bytes: &[u8]| {
         fs::create_dir_all(parent).expect("the folder can be made");
         fs::write(&path, files.next().unwrap_or_default()).expect("the file can be written");
     }
+    let is_beside_jobs = source == BESIDE_JOBS;
     let source = source.replace("DIR", &folder);
     for lenient in [false, true] {
+        if is_beside_jobs {
+            check_side_tables(&folder, &source, ReadOptions { lenient });
+            continue;
+        }
         check(traces::load(&source, ReadOptions { lenient }));
         let of = HistoryOptions { reads_usage: true, ..HistoryOptions::default() };
         check(traces::history(&source, ReadOptions { lenient }, of));
