@@ -183,3 +183,18 @@ fn a_job_starts_on_the_unequal_nodes_that_it_ran_on() {
         assert_metric(&site("nodes,jobs", nodes, &jobs), "--queue fcfs", "makespan_s", 3600.0);
     }
 }
+
+#[test]
+fn dividing_nodes_by_gpu_type_strands_no_job_of_several_nodes() {
+    for (nodes, jobs) in [
+        ("n[1-2]|32|gpu:a100:2,gpu:t4:2", "0,100,48,4,1,a100"),
+        ("n1|32|gpu:a100:2,gpu:t4:1\nn2|32|gpu:a100:1,gpu:t4:1", "0,50,2,1,1,a100\n50,50,4,5,2,"),
+    ] {
+        let site = site(
+            "jobs:nodes,jobs",
+            &format!("NODELIST|CPUS|GRES\n{nodes}"),
+            &format!("submit,duration,cpu,gpu,nodes,wish\n{jobs}"),
+        );
+        assert_metric(&site, "--columns gpu-type=wish", "makespan_s", 100.0);
+    }
+}

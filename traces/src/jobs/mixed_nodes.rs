@@ -25,16 +25,20 @@ struct Need<'a> {
 }
 
 impl<'a> Need<'a> {
-    fn of(job: &'a JobRow, jobs: &'a Jobs) -> Self {
+    /// Returns the needs of the job's smaller and larger parts. GPUs are not divided.
+    fn of(job: &'a JobRow, jobs: &'a Jobs) -> [Self; 2] {
         let per_node = |amount: u64| amount / u64::from(job.nodes.max(1));
-        Self {
-            partition: &jobs.partitions.all[job.partition as usize],
-            gpu_type: job.gpu_type.as_deref(),
-            milli_cpu: per_node(job.milli_cpu.unwrap_or(0)),
-            bytes: per_node(job.ram.unwrap_or(0)),
-            milli_gpu: per_node(job.milli_gpu),
-            node_count: job.nodes.max(1) as usize,
-        }
+        let even = per_node(job.milli_gpu);
+        [(even / 1000 * 1000).max(even.min(1000)), even.next_multiple_of(1000)].map(|milli_gpu| {
+            Self {
+                partition: &jobs.partitions.all[job.partition as usize],
+                gpu_type: job.gpu_type.as_deref(),
+                milli_cpu: per_node(job.milli_cpu.unwrap_or(0)),
+                bytes: per_node(job.ram.unwrap_or(0)),
+                milli_gpu,
+                node_count: job.nodes.max(1) as usize,
+            }
+        })
     }
 
     fn fits(&self, machine: &Machine) -> bool {
@@ -93,7 +97,8 @@ pub(super) fn divide(machines: &mut Vec<Machine>, jobs: &Jobs, examiner: &mut Ex
     if jobs.rows.iter().all(|job| job.gpu_type.is_none()) || !machines.iter().any(is_mixed) {
         return;
     }
-    let mut needs: BTreeSet<Need<'_>> = jobs.rows.iter().map(|job| Need::of(job, jobs)).collect();
+    let mut needs: BTreeSet<Need<'_>> =
+        jobs.rows.iter().flat_map(|job| Need::of(job, jobs)).collect();
     needs.retain(|need| {
         machines
             .iter()
@@ -101,6 +106,11 @@ pub(super) fn divide(machines: &mut Vec<Machine>, jobs: &Jobs, examiner: &mut Ex
             .nth(need.node_count - 1)
             .is_none()
     });
+    // A job that fits no node spans nodes in a way that depends on their sizes, so all nodes that it may use stay whole.
+    let spanning = needs.iter().filter(|need| !machines.iter().any(|machine| need.fits(machine)));
+    let spanning: BTreeSet<Need<'_>> = spanning
+        .map(|need| Need { milli_cpu: 0, bytes: 0, milli_gpu: need.milli_gpu.min(1000), ..*need })
+        .collect();
     let (mut first_divided, mut first_whole) = (None, None);
     for node in std::mem::take(machines) {
         if !is_mixed(&node) {
@@ -108,7 +118,10 @@ pub(super) fn divide(machines: &mut Vec<Machine>, jobs: &Jobs, examiner: &mut Ex
             continue;
         }
         let holds_all = |parts: &Vec<Machine>| {
-            needs.iter().all(|need| !need.fits(&node) || parts.iter().any(|part| need.fits(part)))
+            !spanning.iter().any(|need| need.fits(&node))
+                && needs
+                    .iter()
+                    .all(|need| !need.fits(&node) || parts.iter().any(|part| need.fits(part)))
         };
         if let Some(parts) = parts_of(&node).filter(holds_all) {
             first_divided.get_or_insert(node.name);

@@ -134,8 +134,9 @@ impl<'a> Opening<'a> {
         };
         let jobs = Opening::new(&crate::jobs::fields::SCHEMA, self.user);
         let is_another_table = |sheet: &String| {
-            self.schema.is_sheet_of_another(sheet)
-                || !self.schema.prefix.is_empty() && is_complete(jobs, sheet)
+            // No other table has the required columns of jobs.
+            !self.schema.prefix.is_empty()
+                && (self.schema.is_sheet_of_another(sheet) || is_complete(jobs, sheet))
         };
         let searched = || sheets.iter().take(SHEET_COUNT_MAX);
         let best = searched().find(|sheet| !is_another_table(sheet) && is_complete(self, sheet));

@@ -23,7 +23,7 @@ pub(crate) struct Schema {
     pub(crate) fields: &'static [Field],
     /// Groups of fields. A table needs one field of each group.
     pub(crate) required: &'static [&'static [usize]],
-    /// Fields that a row of totals adds up. The first that the table has is compared.
+    /// Fields that a row of totals adds up.
     pub(crate) summed: &'static [usize],
     /// Whether a row of totals would pass for a row of data, so that its label alone has to decide.
     pub(crate) is_inventory: bool,

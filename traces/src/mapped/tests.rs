@@ -385,6 +385,8 @@ fn doubtful_tables_are_read_rightly_or_doubted_aloud() {
         (machines, "name,count,cpu|a,2,8|b,3,8|All nodes,5,40", "", "5 machines with 40 cores"),
         (machines, "name,cpu|a,8|b,16|,24|Average,12", "", "2 rows of totals"),
         (machines, "name,count,cpu|a,2,8|b,3,8|cluster,5,40", "", "may be totals"),
+        (machines, "partition,count,cpu|short,2,8|long,2,16|all,4,32", "", "176 cores"),
+        (machines, "name,cpu,Price (USD)|a,8,12000", "", "unread columns: Price (USD)"),
         (catalogue, "type,cpu|small,2|large,6|average,4", "", "3 types"),
         (catalogue, "type,cpu,prices|a,4,0.5", "", "for 0.5 per hour"),
         (
@@ -423,4 +425,27 @@ fn doubtful_tables_are_read_rightly_or_doubted_aloud() {
         let said = sample.read(rows.replace('|', "\n"), &choices, false).said;
         assert!(said.contains(words), "{rows}: {said}");
     }
+}
+
+#[test]
+fn tables_that_released_versions_read_keep_their_rows_sheets_and_prices() {
+    let [jobs, machines, ..] = &SAMPLES;
+    for rows in [
+        "id,submit,duration\ntotal energy 0,0,60\ntotal energy 1,1,60\ntotal energy 2,2,120",
+        "user,submit,duration\ntotal,0,60\ntotal,1,60\ntotal,2,120",
+    ] {
+        assert_eq!(jobs.read(rows, &[], false).content.unwrap().len(), 3 + 2, "{rows}");
+    }
+    jobs.assert_same(
+        &jobs.read(workbook(&[("Usage", JOBS), ("Old", "submit,duration\n0,1")]), &[], false),
+        "\"Usage\" is read",
+    );
+    assert!(
+        machines
+            .read("name,cpu,price,Boot (min)\na,8,1,4", &[], false)
+            .content
+            .unwrap()
+            .concat()
+            .contains("terms/price")
+    );
 }

@@ -2,7 +2,7 @@
 
 use super::mapping::Mapping;
 use super::schema::Schema;
-use crate::records::{Records, Value};
+use crate::records::{Records, Value, plain};
 
 pub(super) const LEFT_OUT: &str = "rows of totals, left out";
 
@@ -29,11 +29,18 @@ impl Label {
     }
 }
 
-/// The running sum of one field.
+/// The running sums of one field.
+struct Sum {
+    field: usize,
+    plain: f64,
+    /// With each row weighted by the first summed field, as cores are by the number of machines.
+    weighted: f64,
+}
+
+/// What the rows so far add up to.
 pub(super) struct Totals {
-    field: Option<usize>,
+    sums: Vec<Sum>,
     is_inventory: bool,
-    sum: f64,
     row_count: u64,
     has_unnamed_row: bool,
 }
@@ -45,11 +52,10 @@ impl Totals {
             records.rows.may_contain(&word[1..]) || records.rows.may_contain(&word.to_uppercase())
         };
         (schema.is_inventory || CLEAR_WORDS.iter().any(may_have)).then_some(())?;
-        let field = schema.summed.iter().copied().find(|&field| mapping.column(field).is_some());
+        let fields = schema.summed.iter().filter(|&&field| mapping.column(field).is_some());
         Some(Self {
-            field,
+            sums: fields.map(|&field| Sum { field, plain: 0.0, weighted: 0.0 }).collect(),
             is_inventory: schema.is_inventory,
-            sum: 0.0,
             row_count: 0,
             has_unnamed_row: false,
         })
@@ -78,38 +84,56 @@ impl Totals {
             .or_else(|| label_in(mapping.column(0).filter(|&name| Some(name) != first)?))
     }
 
-    /// Judges a row before it is read. A row of data is added to the sum.
+    /// Judges a row before it is read. A row of data is added to the sums.
     pub(super) fn is_total(&mut self, records: &Records<'_>, mapping: &Mapping) -> bool {
-        let value = self.field.and_then(|field| mapping.number(records, field).ok()?);
-        let is_sum = self.sum > 0.0
-            && value.is_some_and(|value| (value - self.sum).abs() <= self.sum * 1e-6);
+        let value = |field| mapping.number(records, field).ok().flatten();
+        // Whether the row has numbers, each of which is the sum of the rows above, divided by `divisor`.
+        let adds_up = |divisor: u64, tolerance: f64| {
+            let mut stated = self
+                .sums
+                .iter()
+                .filter_map(|sum| Some((value(sum.field)? * divisor as f64, sum)))
+                .peekable();
+            self.row_count >= 2
+                && stated.peek().is_some()
+                && stated.all(|(stated, sum)| {
+                    [sum.plain, sum.weighted]
+                        .iter()
+                        .any(|sum| (stated - sum).abs() <= sum * tolerance)
+                })
+        };
+        let is_sum = || adds_up(1, 1e-6);
         let is_unnamed = self.is_inventory && mapping.has_no_text(records);
-        let is_mean = value.is_some_and(|value| {
-            (value * self.row_count as f64 - self.sum).abs() <= self.sum * 1e-3
-        });
         // In an unread column of a row that has a name, "8 cores total" is a remark.
         let label = Self::label(records, mapping)
             .filter(|label| mapping.reads(label.column) || mapping.has_no_text(records));
+        let text = |column| records.rows.get(column).text().unwrap_or_default();
         let is_total = match label {
+            Some(Label { column, .. }) if !self.is_inventory => {
+                let is_whole_label =
+                    CLEAR_WORDS.contains(&plain(&text(column)).trim_start_matches("grand"));
+                is_whole_label
+                    && (mapping.column(0) == Some(column) || !mapping.reads(column))
+                    && is_sum()
+            }
             Some(Label { is_clear: true, column }) => {
-                is_sum
-                    || self.is_inventory
-                        && (mapping.reads(column) || !self.has_unnamed_row && self.row_count > 0)
+                mapping.reads(column) || !self.has_unnamed_row && self.row_count > 0 || is_sum()
             }
-            Some(Label { column, .. }) => {
-                let names_mean = records
-                    .rows
-                    .get(column)
-                    .text()
-                    .is_some_and(|text| ["Mean", "Average"].contains(&&*text));
-                self.is_inventory
-                    && self.row_count >= 2
-                    && if names_mean { is_mean } else { is_sum }
+            Some(Label { column, .. }) if ["Mean", "Average"].contains(&&*text(column)) => {
+                adds_up(self.row_count, 1e-3)
             }
-            None => is_unnamed && !self.has_unnamed_row && is_sum && self.row_count >= 2,
+            Some(_) => is_sum(),
+            None => is_unnamed && !self.has_unnamed_row && is_sum(),
         };
+
         if !is_total {
-            self.sum += value.unwrap_or(0.0);
+            let mut weight = None;
+            for sum in &mut self.sums {
+                let amount = value(sum.field).unwrap_or(0.0);
+                sum.plain += amount;
+                sum.weighted += amount * weight.unwrap_or(1.0);
+                weight.get_or_insert(amount);
+            }
             self.row_count += 1;
             self.has_unnamed_row |= is_unnamed;
         }

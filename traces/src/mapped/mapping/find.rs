@@ -10,6 +10,9 @@ use crate::mapped::units::{DEVICE_WORDS, DateOrder, Kind};
 use crate::mapped::{Choice, Field, Opening, pasteable};
 use crate::records::{Records, Value, plain};
 
+/// A tentative price above this is more likely that of a purchase. The dearest cloud machines cost some hundred dollars an hour.
+const HOURLY_PRICE_MAX: f64 = 1000.0;
+
 /// Returns a cell of a row of units without its brackets.
 fn unbracketed(cell: &str) -> &str {
     cell.trim_matches(['(', ')', '[', ']', ' ']).trim_start_matches("in ")
@@ -305,10 +308,11 @@ impl Mapping {
             for &field in
                 self.tentative.iter().filter(|&&field| self.fields[field].kind != Kind::Text)
             {
-                let may_be_missing = self.fields[field].kind == Kind::Price;
-                let is_sound = self
-                    .number(records, field)
-                    .is_ok_and(|number| number.map_or(may_be_missing, |number| number >= 0.0));
+                let is_price = self.fields[field].kind == Kind::Price;
+                let most = if is_price { HOURLY_PRICE_MAX } else { f64::MAX };
+                let is_sound = self.number(records, field).is_ok_and(|number| {
+                    number.map_or(is_price, |number| (0.0..=most).contains(&number))
+                });
                 if !is_sound && !unreadable.contains(&field) {
                     unreadable.push(field);
                 }
