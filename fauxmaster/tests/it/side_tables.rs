@@ -133,3 +133,33 @@ fn columns_reach_the_tables_beside_a_trace_of_any_format() {
             .contains("the fields are catalogue.name")
     );
 }
+
+#[test]
+fn a_recorded_duration_on_two_nodes_includes_the_cost_of_spreading() {
+    for nodes in [1, 2] {
+        let site = site(&format!("id,submit,duration,gpu,nodes,kind a,0,1000,16,{nodes},k"));
+        site.write(
+            "rates.csv",
+            ["kind,machine_type,spread,speed,factor", "k,v,,800,", "k,,machines,,0.5"],
+        );
+        assert_metric(
+            &site,
+            "--cluster 2:cpu=8,gpu=8,type=v --speeds rates.csv --speeds-relative-to v",
+            "makespan_s",
+            1000.0,
+        );
+    }
+}
+
+#[test]
+fn a_spot_table_may_have_other_columns_if_it_is_read_leniently() {
+    let site = site("id,submit,duration a,0,100");
+    site.write("spot.csv", ["time,Small,price", "0,0,0.3", "900,1,0.4"]);
+    let options =
+        "--cluster 0:cpu=8,type=small,spot=true,max=4 --autoscaler per-task --spot-series spot.csv";
+    assert!(
+        site.refusal(&format!("replay {options}"))
+            .contains("\"price\" is of no spot type; to ignore such columns, add --lenient")
+    );
+    assert_metric(&site, &format!("{options} --lenient"), "makespan_s", 1000.0);
+}

@@ -56,6 +56,16 @@ impl Speeds {
             )));
         }
         let classes = Classes::new(history, None);
+        let has_type = classes.types.iter().any(|name| name == machine_type);
+        let of_type = history
+            .cell
+            .machines
+            .iter()
+            .filter(|machine| !has_type || machine.machine_type() == machine_type);
+        let most_gpus =
+            of_type.clone().map(|machine| u64::from(machine.capacity.gpu_count)).max().unwrap_or(0);
+        let most_cores =
+            of_type.map(|machine| machine.capacity.cpu.0.div_ceil(1000)).max().unwrap_or(0);
         let profiles = Arc::make_mut(&mut history.log.profiles);
         for ((id, job, _), life) in
             history.cell.tasks().zip(&history.lives).filter(|((id, ..), _)| id.position == 0)
@@ -65,7 +75,12 @@ impl Speeds {
             if !self.knows(kind) {
                 continue;
             }
-            let speeds = [Span::Machine, Span::Machines]
+            // The recorded duration of a job on several machines includes what spreading costs.
+            let most = if job.tasks[0].limit.gpu.count > 0 { most_gpus } else { most_cores };
+            let was_spread = history.gangs
+                && job.tasks.len() > 1
+                && (job.different_machines || u64::from(size) > most);
+            let speeds = [if was_spread { Span::Machines } else { Span::Machine }, Span::Machines]
                 .map(|span| self.alone(Place { kind, machine_type, size, span }));
             let speed = speeds.into_iter().find(|&speed| speed > 0.0).ok_or_else(|| {
                 SpeedError(format!(
