@@ -278,7 +278,8 @@ fn the_originals_of_derived_tables_are_read_too() {
 #[test]
 fn pbs_has_the_requests_of_torque_and_of_pbs_pro() {
     let Some(jobs) = rows("batch-accounting/pbs.log", &pbs::PRESET) else { return };
-    assert_eq!((jobs.rows.len(), load(&jobs, |it| it.start, |_| 1, 1).0), (9, 258_535));
+    // From start to end, the jobs take 258,535 s. Job 10711 used only 8,407 s of its 100,000 s.
+    assert_eq!((jobs.rows.len(), load(&jobs, |it| it.start, |_| 1, 1).0), (9, 166_942));
     let sizes = jobs.rows.iter().map(|it| (it.milli_cpu.unwrap() / 1000, it.milli_gpu / 1000));
     let expected = [(32, 0), (32, 0), (4, 0), (65, 0), (12, 0), (28, 1), (24, 4), (28, 2), (48, 4)];
     assert_eq!(sizes.collect::<Vec<_>>(), expected);
