@@ -43,6 +43,7 @@ mod formats;
 mod generated;
 mod google_2011;
 mod google_2019;
+mod gres;
 pub mod history;
 mod input;
 mod jobs;

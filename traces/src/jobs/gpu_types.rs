@@ -32,21 +32,15 @@ pub(crate) fn of(machine: &Machine) -> impl Iterator<Item = &str> {
 }
 
 /// Gives a machine the types in Slurm's generic resources, such as `gpu:a100:4(S:0-1),gpu:t4`, and returns the number of
-/// GPUs. Source: `Gres` in slurm.conf(5), where the count defaults to 1.
+/// GPUs.
 pub(crate) fn add_gres(machine: &mut Machine, gres: &str) -> u64 {
     let mut total = 0;
-    for item in gres.split(',').filter_map(|item| item.trim().split('(').next()) {
-        let mut parts: Vec<&str> = item.split(':').filter(|part| *part != "no_consume").collect();
-        if parts.first() != Some(&"gpu") {
-            continue;
-        }
-        let count = parts.last().and_then(|last| last.parse::<u32>().ok());
-        parts.truncate(parts.len() - usize::from(count.is_some()));
-        if let Some(name) = parts.get(1).filter(|name| !name.is_empty() && count != Some(0)) {
+    for item in crate::gres::gpus(gres).filter(|item| item.count() > 0) {
+        if let Some(name) = item.gpu_type {
             let stated = machine.attributes.entry(format!("{PREFIX}{name}")).or_default();
-            *stated = count.unwrap_or(1).saturating_add(stated.parse().unwrap_or(0)).to_string();
+            *stated = item.count().saturating_add(stated.parse().unwrap_or(0)).to_string();
         }
-        total += u64::from(count.unwrap_or(1));
+        total += u64::from(item.count());
     }
     total
 }

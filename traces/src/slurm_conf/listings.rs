@@ -4,6 +4,7 @@
 
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
+use crate::gres;
 use crate::input::InputFile;
 use crate::jobs::machine_table::{CPU, GRES, NAME, PARTITION, RAM};
 use crate::mapped::KnownLayout;
@@ -89,13 +90,6 @@ pub(crate) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
     Ok(of_sinfo(file, &text))
 }
 
-/// Writes the GPUs in `gres/gpu=4,gres/gpu:a100=4` as `gpu:a100:4`.
-fn gres_of_tres(tres: &str) -> String {
-    let items = tres.split(',').filter_map(|item| item.strip_prefix("gres/"));
-    let start = if tres.contains("gres/gpu:") { "gpu:" } else { "gpu=" };
-    items.filter(|item| item.starts_with(start)).collect::<Vec<_>>().join(",").replace('=', ":")
-}
-
 fn of_scontrol(text: &str) -> Box<dyn Rows> {
     let mut nodes: Vec<(u64, Vec<(&str, &str)>)> = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
@@ -121,7 +115,7 @@ fn of_scontrol(text: &str) -> Box<dyn Rows> {
             }
             ("CPUS", None) => of_tres("cpu=").map(str::to_owned),
             ("MEMORY", None) => of_tres("mem=").map(|size| format!("{size}i")),
-            ("GRES", None) => value(&"CfgTRES").map(gres_of_tres),
+            ("GRES", None) => value(&"CfgTRES").map(gres::of_tres),
             (_, text) => text.map(str::to_owned),
         };
         Ok(ConvertedRow {
@@ -233,15 +227,11 @@ pub(crate) fn check_row(
     }
 
     let is_long_format = records.rows.names().iter().any(|name| name == "AVAIL_FE");
-    let lacks_count = |item: &str| {
-        let item = item.split('(').next().unwrap_or(item);
-        item.starts_with("gpu")
-            && item.rsplit(':').next().is_none_or(|count| count.parse::<u32>().is_err())
-    };
+
     for (is_so, field, rows) in [
         (is_long_format && text(RAM).len() == 6, RAM, CUT_MEMORY),
         (text(RAM) == "1", RAM, UNSTATED_MEMORY),
-        (text(GRES).split(',').any(lacks_count), GRES, CUT_GRES),
+        (gres::gpus(&text(GRES)).any(|item| item.stated_count.is_none()), GRES, CUT_GRES),
     ] {
         if is_so {
             remark(FindingKind::UnlikelyAmount, rows, field);

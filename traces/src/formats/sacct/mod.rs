@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::{Format, Probe};
+use crate::gres;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
 use crate::mapped::units::Kind;
 use crate::records::rounded;
@@ -157,17 +158,9 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
 
 /// Returns the GPU types in `ReqTRES` or `ReqGRES`. A type in `AllocTRES` alone is what Slurm chose, and no request.
 fn requested_gpu_types(extra: &Extra<'_>) -> Option<Box<str>> {
-    let [tres, gres] =
-        [REQUESTED, REQUESTED_GRES].map(|column| extra.text(column).unwrap_or_default());
-    let of_tres =
-        tres.split(',').filter_map(|item| Some(item.strip_prefix("gres/gpu:")?.split_once('=')?.0));
-    let of_gres = gres.split(',').filter_map(|item| {
-        let rest = item.split('(').next()?.split_once("gpu:")?.1.trim_start_matches("no_consume:");
-        rest.split([':', '='])
-            .next()
-            .filter(|name| !name.is_empty() && rest.parse::<u32>().is_err())
-    });
-    let types: BTreeSet<&str> = of_tres.chain(of_gres).collect();
+    let lists = [REQUESTED, REQUESTED_GRES].map(|column| extra.text(column).unwrap_or_default());
+    let items = lists.iter().filter(|list| list.contains(':')).flat_map(|list| gres::gpus(list));
+    let types: BTreeSet<&str> = items.filter_map(|item| item.gpu_type).collect();
     (!types.is_empty()).then(|| Vec::from_iter(types).join("|").into())
 }
 
@@ -199,24 +192,12 @@ fn adjust_times(job: &mut JobRow, extra: &mut Extra<'_>) {
 }
 
 /// Returns the milli-GPU in generic resources such as `gpu:v100:2,PER_JOB:gpu:4,mps:1`.
-fn gpus_in(gres: &str, node_count: u32) -> Option<u64> {
-    let milli = |item: &str| {
-        let (scope, item) =
-            item.split_once(':').filter(|it| it.0.starts_with("PER_")).unwrap_or(("", item));
-        let mut parts =
-            item.trim_start_matches("gres:").trim_start_matches("gres/").split([':', '=']);
-        // Some versions print the hash of the name `gpu`.
-        if !matches!(parts.next(), Some("gpu" | "7696487")) {
-            return Some(0);
-        }
-        let count = parts.next_back().and_then(|it| it.parse::<u32>().ok()).unwrap_or(1);
-        u64::from(count).checked_mul(if scope == "PER_JOB" {
-            1000
-        } else {
-            u64::from(node_count) * 1000
-        })
+fn gpus_in(list: &str, node_count: u32) -> Option<u64> {
+    let milli = |item: gres::Gpus<'_>| {
+        let repeats = if item.is_per_job { 1 } else { node_count };
+        u64::from(item.count()).checked_mul(u64::from(repeats) * 1000)
     };
-    gres.split(',')
+    gres::gpus(list)
         .try_fold(0_u64, |sum, item| sum.checked_add(milli(item)?))
         .filter(|&it| it < 1 << 53)
 }
