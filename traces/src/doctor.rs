@@ -42,6 +42,10 @@ impl Finding {
     pub fn is_count(&self) -> bool {
         self.note != TOLD
     }
+
+    pub(crate) fn lists_unread_columns(&self) -> bool {
+        !self.is_count() && self.example.detail.starts_with(UNREAD_COLUMNS)
+    }
 }
 
 /// Number of rows read from one file.
@@ -71,6 +75,9 @@ pub struct Doctor {
 
 /// The note of a finding that says how a file was read, and counts nothing.
 const TOLD: &str = "how the file is read";
+
+/// Begins the note that lists the columns which are not read.
+const UNREAD_COLUMNS: &str = "unread columns";
 
 /// Maximum number of file names in one line. Our guess at what still reads well.
 const NAMED_MAX: usize = 10;
@@ -204,7 +211,7 @@ impl Examiner {
         let more =
             if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
         if !named.is_empty() {
-            self.tell_once(file, format!("unread columns: {}{more}", named.join(", ")));
+            self.tell_once(file, format!("{UNREAD_COLUMNS}: {}{more}", named.join(", ")));
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::doctor::{Doctor, Examiner, Finding};
 use crate::history::History;
+use crate::mapped::EXCLUDED_ROWS;
 
 /// The findings about a table of speeds or a series.
 #[derive(Debug)]
@@ -18,15 +19,14 @@ fn lines(findings: Vec<Finding>) -> Vec<String> {
 
 impl Remarks {
     pub(crate) fn of(examiner: Examiner) -> Self {
-        let is_warning =
-            |finding: &Finding| finding.is_count() && !finding.note.contains("`where`");
+        let is_warning = |finding: &Finding| finding.is_count() && finding.note != EXCLUDED_ROWS;
         let (counted, notes) = examiner.finish().findings.into_iter().partition(is_warning);
         Self { notes, warnings: lines(counted) }
     }
 
-    /// Makes warnings of the notes that begin with a phrase.
-    pub(crate) fn warn_of(&mut self, phrase: &str) {
-        let raised = self.notes.extract_if(.., |note| note.example.detail.starts_with(phrase));
+    /// Makes a warning of the note about unread columns.
+    pub(crate) fn warn_of_unread_columns(&mut self) {
+        let raised = self.notes.extract_if(.., |note| note.lists_unread_columns());
         self.warnings.splice(..0, lines(raised.collect()));
     }
 

@@ -30,8 +30,7 @@ const SPOT: Schema = Schema {
     fields: &[TIME_FIELD],
     required: &[&[TIME]],
     summed: &[],
-    is_inventory: false,
-    layouts: &[],
+    ..Schema::PLAIN
 };
 
 /// Most series of a table. Our own limit, that of the types in a catalogue.

@@ -134,8 +134,8 @@ const SCHEMA: Schema = Schema {
     ],
     required: &[&[KIND], &[TYPE], &[SPEED, FACTOR]],
     summed: &[SPEED, FACTOR],
-    is_inventory: false,
-    layouts: &[],
+    has_numeric_settings: true,
+    ..Schema::PLAIN
 };
 const KIND: usize = 0;
 const TYPE: usize = 1;
@@ -208,7 +208,7 @@ pub fn read_with(
 
     let mut remarks = Remarks::of(examiner);
     // A misspelled `size` or `spread` changes what the rows mean.
-    remarks.warn_of("unread columns");
+    remarks.warn_of_unread_columns();
     Ok(remarks)
 }
 

@@ -8,8 +8,7 @@ pub(crate) const SCHEMA: Schema = Schema {
     fields: FIELDS,
     required: &[&[SUBMIT, START], &[DURATION, END, STEPS]],
     summed: &[DURATION],
-    is_inventory: false,
-    layouts: &[],
+    ..Schema::PLAIN
 };
 
 pub(crate) const FIELDS: &[Field] = &[

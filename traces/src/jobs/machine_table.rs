@@ -30,6 +30,7 @@ pub(crate) const SCHEMA: Schema = Schema {
     summed: &[COUNT, CPU, GPU],
     is_inventory: true,
     layouts: &listings::LAYOUTS,
+    ..Schema::PLAIN
 };
 
 const FIELDS: &[Field] = &[

@@ -85,7 +85,7 @@ impl Table<'_> {
             });
             let is_other_amount = is_of_two
                 || has_any(&words, NO_AMOUNT)
-                || schema.prefix != "usage." && has_any(&words, MEASURED);
+                || !schema.has_measured_amounts && has_any(&words, MEASURED);
             let fits = field.kind == Kind::Text || self.mapping.may_hold_numbers(column);
             field.matches(name).is_some()
                 || fits && has_any(&words, field.likely_words) && !(is_amount && is_other_amount)
@@ -194,8 +194,7 @@ impl Table<'_> {
         let surveys = table.survey(unread, &lines);
         let name = |survey: &Survey| &self.records.rows.names()[survey.column];
         let telling = surveys.iter().filter(|survey| {
-            // Speeds are often measured for several batch sizes. In other tables, further numbers are further values.
-            (survey.has_words || self.opening.schema.prefix == "speeds.")
+            (survey.has_words || self.opening.schema.has_numeric_settings)
                 && !name(survey).is_empty()
                 && survey.conflicting.first() != survey.conflicting.last()
         });

@@ -40,6 +40,9 @@ pub(crate) type OwnRows =
 /// Most sheets of a workbook that are searched for a table. Our own limit.
 const SHEET_COUNT_MAX: usize = 50;
 
+/// The note about rows that the user chose to leave out.
+pub(crate) const EXCLUDED_ROWS: &str = "rows that `where` in --columns excludes";
+
 /// All that decides how a table is opened.
 #[derive(Clone, Copy)]
 pub(crate) struct Opening<'a> {
@@ -257,11 +260,7 @@ impl<'a> Table<'a> {
                 return Ok(());
             }
             if let Some(filter) = filters.iter().find(|filter| !filter.keeps(records)) {
-                return leave_out(
-                    examiner,
-                    "rows that `where` in --columns excludes",
-                    filter.column,
-                );
+                return leave_out(examiner, EXCLUDED_ROWS, filter.column);
             }
             has_kept_row = true;
             let leave_out_total = |examiner: &mut Examiner| {

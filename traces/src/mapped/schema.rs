@@ -27,6 +27,10 @@ pub(crate) struct Schema {
     pub(crate) summed: &'static [usize],
     /// Whether a row of totals would pass for a row of data, so that its label alone has to decide.
     pub(crate) is_inventory: bool,
+    /// Whether its amounts are measured and not requested, so that a column such as `mem_used` may hold one.
+    pub(crate) has_measured_amounts: bool,
+    /// Whether an unread column of numbers may be a setting that tells rows apart, as the batch size of a speed does.
+    pub(crate) has_numeric_settings: bool,
     pub(crate) layouts: &'static [KnownLayout],
 }
 
@@ -64,6 +68,18 @@ pub(super) struct NameMatch {
 }
 
 impl Schema {
+    /// The defaults, which each kind of table completes.
+    pub(crate) const PLAIN: Self = Self {
+        prefix: "",
+        fields: &[],
+        required: &[],
+        summed: &[],
+        is_inventory: false,
+        has_measured_amounts: false,
+        has_numeric_settings: false,
+        layouts: &[],
+    };
+
     /// Returns the choices that are about this table, without their prefix.
     pub(crate) fn own<'a>(
         &self,

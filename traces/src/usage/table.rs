@@ -27,8 +27,8 @@ const SCHEMA: Schema = Schema {
     ],
     required: &[&[ID, SERVICE], &[TIME], &[CPU], &[RAM]],
     summed: &[CPU],
-    is_inventory: false,
-    layouts: &[],
+    has_measured_amounts: true,
+    ..Schema::PLAIN
 };
 const ID: usize = 0;
 const SERVICE: usize = 1;
