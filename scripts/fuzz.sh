@@ -72,6 +72,7 @@ begin() {
         trace 21 <(echo '01/01/2024 01:00:00;E;1;account="a b" ctime=5 start=5 end=900 resources_used.walltime=00:01:00') >"$2/pbs"
         trace 26 <(table 'API Name,vCPUs,Memory,On Demand,Region' ,,GiB,, {a,Total}',2 vCPUs,4,1.5 EUR daily,x') $jobs >"$2/prices"
         trace 27 <(table time,zone,lbs/MWh '"Mar 3, 2025 9:00 AM",'{a,b},900 Average,,900) >"$2/series"
+        trace 27 <(table time,Small,price 0,1,0.5 60,0,0.7) >"$2/spot"
         trace 27 <(table id,time,cpu,ram,kind,type,speed 'a,0,1,2Gi,k,t,5 it/s') >"$2/usage-and-speeds"
         ;;
     esac

@@ -42,7 +42,7 @@ const FORMATS: [(&str, [&str; 2]); 28] = [
 ];
 
 /// The source for which the first file is read as each kind of table beside a trace.
-const BESIDE_JOBS: &str = "jobs:DIR/sound --cluster 1:cpu=8";
+const BESIDE_JOBS: &str = "jobs:DIR/sound --cluster 1:cpu=8,type=small,spot=true,max=2";
 
 fn check_side_tables(folder: &str, source: &str, read: ReadOptions) {
     let jobs = "id,submit,duration\na,2025-03-04 00:00,1h";

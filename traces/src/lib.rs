@@ -700,8 +700,9 @@ pub mod internal {
     pub use crate::mapped::TableOptions;
     pub use crate::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::remarks::{Remarks, own_findings};
+    pub use crate::series::SeriesOptions;
     pub use crate::series::carbon::read_carbon;
-    pub use crate::series::{SeriesOptions, read_spot_supply};
+    pub use crate::series::spot::read_spot_supply;
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::usage::curves::{UsagePeriod, UsageStep, usage_periods};
     pub use crate::usage::job_peaks::JobPeaks;

@@ -1,11 +1,11 @@
 //! Tables of values over time: a column of times, and one for each series.
 //!
-//! `carbon` finds the column and the unit of a carbon intensity. `clock` puts the rows on the trace's clock.
+//! `carbon` finds the column and the unit of a carbon intensity, and `spot` the column of each spot type.
+//! `clock` puts the rows on the trace's clock.
 
 pub(crate) mod carbon;
 mod clock;
-
-use std::collections::BTreeMap;
+pub(crate) mod spot;
 
 use cell::cost::Series;
 
@@ -15,7 +15,7 @@ use crate::history::History;
 use crate::input::{self, InputFile};
 use crate::mapped::units::Kind;
 use crate::mapped::{
-    Conflict, Field, Opening, Schema, Table, TableOptions, is_known, with_date_order,
+    Choice, Conflict, Field, Opening, Schema, Table, TableOptions, is_known, with_date_order,
 };
 use crate::remarks::Remarks;
 
@@ -25,13 +25,9 @@ pub(crate) const TIME_FIELD: Field =
         .suggested_by("time timestamp datetime date from start period hour utc");
 const TIME: usize = 0;
 
-const SPOT: Schema = Schema {
-    prefix: "spot.",
-    fields: &[TIME_FIELD],
-    required: &[&[TIME]],
-    summed: &[],
-    ..Schema::PLAIN
-};
+/// A table with any number of series, which a replay knows as the supply of spot machines.
+const SCHEMA: Schema =
+    Schema { prefix: "spot.", fields: &[TIME_FIELD], required: &[&[TIME]], ..Schema::PLAIN };
 
 /// Most series of a table. Our own limit, that of the types in a catalogue.
 const SERIES_COUNT_MAX: usize = crate::catalogue::TYPE_COUNT_MAX;
@@ -70,80 +66,69 @@ pub fn read(
     history: &History,
     notes: &mut Vec<String>,
 ) -> Result<Vec<(String, Series)>, TraceError> {
-    let (all, remarks) = read_numbers(path, only, history, &SeriesOptions::default())?;
+    let (all, remarks) =
+        read_numbers(path, history, &SeriesOptions::default(), &[], &|table, _| {
+            let names = match only {
+                Some(name) => vec![name.to_owned()],
+                None => value_columns(table, &|_| false)?
+                    .into_iter()
+                    .map(|column| column.name)
+                    .collect(),
+            };
+            Ok(names
+                .into_iter()
+                .map(|column| NamedColumn { series: column.clone(), column })
+                .collect())
+        })?;
     notes.extend(remarks.warnings);
     Ok(all)
 }
 
-/// Reads the table of `--spot-series`: for each column, the number of machines over time. This is unstable.
-///
-/// # Errors
-/// As [`read`].
-#[doc(hidden)]
-pub fn read_spot_supply(
-    path: &str,
-    history: &History,
-    options: &SeriesOptions,
-) -> Result<(Vec<(String, Series)>, Remarks), TraceError> {
-    let (mut all, remarks) = read_numbers(path, None, history, options)?;
-    // A spreadsheet may have changed the letter case of the header.
-    let types = spot_types(history);
-    let is_known =
-        |name: &String| history.machine_models().any(|machine| machine.machine_type() == name);
-    for position in 0..all.len() {
-        if let Some(&known) = types.get(&all[position].0.to_lowercase())
-            && all.iter().all(|(name, _)| name != known)
-            && !is_known(&all[position].0)
-        {
-            known.clone_into(&mut all[position].0);
-        }
-    }
-    Ok((all, remarks))
+/// A column, and the name of the series that it holds.
+struct NamedColumn {
+    series: String,
+    column: String,
 }
 
-/// Returns the names of the spot types by their lower case.
-fn spot_types(history: &History) -> BTreeMap<String, &str> {
-    let spot = history.machine_models().filter(|machine| machine.terms().is_spot);
-    spot.map(|machine| (machine.machine_type().to_lowercase(), machine.machine_type())).collect()
-}
+/// Decides which columns of a table are read.
+type ChooseColumns<'a> =
+    &'a dyn Fn(&mut Table<'_>, &mut Examiner) -> Result<Vec<NamedColumn>, TraceError>;
 
 fn read_numbers(
     path: &str,
-    only: Option<&str>,
     history: &History,
     options: &SeriesOptions,
+    choices: &[Choice<'_>],
+    choose_columns: ChooseColumns<'_>,
 ) -> Result<(Vec<(String, Series)>, Remarks), TraceError> {
     let file = InputFile::read(&input::path(path))?;
-    let choices = options.table.choices(&SPOT, path)?;
     let mut examiner = Examiner::new(options.table.read);
-    let types = spot_types(history);
-    let (names, mut samples) = with_date_order(&mut examiner, |order, examiner| {
-        let mut table = Opening { order, ..Opening::new(&SPOT, &choices) }.open(&file)?;
+    let (columns, mut samples) = with_date_order(&mut examiner, |order, examiner| {
+        let mut table = Opening { order, ..Opening::new(&SCHEMA, choices) }.open(&file)?;
         table.check_required()?;
-        let names = match only {
-            Some(name) => vec![name.to_owned()],
-            None => value_columns(&table, &|name| types.contains_key(&name.to_lowercase()))?
-                .into_iter()
-                .map(|column| column.name)
-                .collect(),
-        };
-        for name in &names {
-            table.records.column(name)?;
+        let columns = choose_columns(&mut table, examiner)?;
+        let mut written = table.mapping.written(&table.records);
+        let mut fields = Vec::new();
+        for NamedColumn { series, column } in &columns {
+            fields.push(table.mapping.add(
+                Field::new("count", Kind::Number, ""),
+                column,
+                &mut table.records,
+            )?);
+            written += &format!(",{}{series}={column}", SCHEMA.prefix);
         }
-        table.report_columns(examiner);
-        let add = |name: &String| {
-            table.mapping.add(Field::new("count", Kind::Number, ""), name, &mut table.records)
-        };
-        let fields: Vec<usize> = names.iter().map(add).collect::<Result<_, _>>()?;
-        Ok((names, read_samples(&mut table, &fields, None, examiner)?))
+        table.report_columns_as(&written, examiner);
+        Ok((columns, read_samples(&mut table, &fields, None, examiner)?))
     })?;
 
     let mut remarks = Remarks::of(examiner);
     // A table of supply has a row only where the supply changes, so a long time without rows is no gap.
     clock::set(&mut samples, &file, history, options, &mut remarks.warnings)?
         .warn_of_early_end(&mut remarks.warnings);
-    let all =
-        names.into_iter().enumerate().map(|(position, name)| (name, series_of(&samples, position)));
+    let all = columns
+        .into_iter()
+        .enumerate()
+        .map(|(position, column)| (column.series, series_of(&samples, position)));
     Ok((all.collect(), remarks))
 }
 

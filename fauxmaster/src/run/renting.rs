@@ -206,20 +206,9 @@ impl Run {
             scenario.carbon = Some(series.into());
         }
         if let Some(path) = &self.spot_series {
-            let (mut all, remarks) =
+            let (all, remarks) =
                 read_spot_supply(path, recording, &reading).context("--spot-series")?;
             warnings.extend(remarks.note_in(recording));
-            let is_known = |name: &str| {
-                recording
-                    .machine_models()
-                    .any(|machine| machine.machine_type() == name && machine.terms().is_spot)
-            };
-            for (name, _) in all.extract_if(.., |(name, _)| !is_known(name)) {
-                let problem =
-                    format!("--spot-series {path}: the column {name:?} is of no spot type");
-                ensure!(self.lenient, "{problem}; to ignore such columns, add --lenient");
-                warnings.push(format!("{problem}, and is ignored"));
-            }
             for (name, series) in &all {
                 ensure!(
                     series.0.iter().all(|it| it.1.fract() == 0.0),

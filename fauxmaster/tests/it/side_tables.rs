@@ -152,14 +152,24 @@ fn a_recorded_duration_on_two_nodes_includes_the_cost_of_spreading() {
 }
 
 #[test]
-fn a_spot_table_may_have_other_columns_if_it_is_read_leniently() {
+fn the_columns_of_a_spot_table_can_be_chosen_and_ignored() {
     let site = site("id,submit,duration a,0,100");
     site.write("spot.csv", ["time,Small,price", "0,0,0.3", "900,1,0.4"]);
     let options =
         "--cluster 0:cpu=8,type=small,spot=true,max=4 --autoscaler per-task --spot-series spot.csv";
     assert!(
         site.refusal(&format!("replay {options}"))
-            .contains("\"price\" is of no spot type; to ignore such columns, add --lenient")
+            .contains("\"price\" is of no spot type; to ignore it, add --columns spot.price=-")
     );
-    assert_metric(&site, &format!("{options} --lenient"), "makespan_s", 1000.0);
+    for remedy in ["--lenient", "--columns spot.price=-"] {
+        assert_metric(&site, &format!("{options} {remedy}"), "makespan_s", 1000.0);
+    }
+
+    site.write("spot.csv", ["time,m5.large,Free (zone b)", "0,1,0", "900,1,1"]);
+    let options = options.replace("small", "m5.large");
+    let chosen = format!("{options} --columns spot.m5.large=Free_zone_b");
+    assert_metric(&site, &chosen, "makespan_s", 1000.0);
+    assert!(said(&site, &chosen).contains("spot.time=time,spot.m5.large=Free (zone b)"));
+    let refusal = site.refusal(&format!("replay {options} --columns spot.m6=Free_zone_b"));
+    assert!(refusal.contains(r#"the spot types "m5.large""#), "{refusal}");
 }

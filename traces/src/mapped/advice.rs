@@ -36,7 +36,7 @@ pub(crate) fn pasteable(text: &str) -> String {
     parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("_")
 }
 
-pub(super) fn listed<'a>(values: impl IntoIterator<Item = &'a String>) -> String {
+pub(crate) fn listed<'a>(values: impl IntoIterator<Item = &'a String>) -> String {
     let mut values = values.into_iter();
     let shown: Vec<String> = values.by_ref().take(LISTED_MAX).map(|value| quoted(value)).collect();
     shown.join(", ") + if values.next().is_some() { " and more" } else { "" }

@@ -118,9 +118,28 @@ impl TableOptions {
         schema: &Schema,
         path: &str,
     ) -> Result<Vec<Choice<'_>>, TraceError> {
+        self.choices_among(&schema.choosable(), schema, path)
+    }
+
+    /// Returns the choices for a table whose fields are not known beforehand. The reader has to check their names.
+    pub(crate) fn choices_of_any_field(
+        &self,
+        schema: &Schema,
+        path: &str,
+    ) -> Result<Vec<Choice<'_>>, TraceError> {
+        let named = self.columns.iter().filter_map(|part| Some(Choice::parse(part)?.field));
+        self.choices_among(&Vec::from_iter(named), schema, path)
+    }
+
+    fn choices_among(
+        &self,
+        fields: &[impl AsRef<str>],
+        schema: &Schema,
+        path: &str,
+    ) -> Result<Vec<Choice<'_>>, TraceError> {
         let own =
             self.columns.iter().map(String::as_str).filter(|part| part.starts_with(schema.prefix));
-        Choice::checked(own, &schema.choosable())
+        Choice::checked(own, fields)
             .map_err(|problem| TraceError::Unreadable { file: path.to_owned(), problem })
     }
 }

@@ -20,7 +20,7 @@ mod tests;
 mod totals;
 pub(crate) mod units;
 
-pub(crate) use self::advice::{Conflict, look_like_day_numbers, pasteable};
+pub(crate) use self::advice::{Conflict, listed, look_like_day_numbers, pasteable};
 pub use self::choice::TableOptions;
 pub(crate) use self::choice::{Choice, SIDE_TABLES};
 pub(crate) use self::date_order::{needs_order, with_date_order};
@@ -121,7 +121,7 @@ impl<'a> Opening<'a> {
                     false => format!(
                         "there is no sheet {} among {}",
                         quoted(choice.column),
-                        advice::listed(&sheets)
+                        listed(&sheets)
                     ),
                 },
             });
@@ -213,19 +213,24 @@ impl<'a> Table<'a> {
 
     /// Says which sheet and which columns are read, and which are not.
     pub(crate) fn report_columns(&self, examiner: &mut Examiner) {
+        self.report_columns_as(&self.mapping.written(&self.records), examiner);
+    }
+
+    /// Does the same for a reader that names fields itself. The `columns` are written as `--columns` takes them.
+    pub(crate) fn report_columns_as(&self, columns: &str, examiner: &mut Examiner) {
         let file = self.records.file;
         if let Some(sheet) = &self.sheet {
             let others: Vec<String> =
                 file.sheets().into_iter().filter(|other| other != sheet).collect();
             if !others.is_empty() {
-                let others = advice::listed(&others);
+                let others = listed(&others);
                 examiner.tell_once(
                     &file.label,
                     format!("the sheet {} is read, and not {others}", quoted(sheet)),
                 );
             }
         }
-        examiner.tell_once(&file.label, format!("columns {}", self.mapping.written(&self.records)));
+        examiner.tell_once(&file.label, format!("columns {columns}"));
         self.records.report_unread(examiner);
     }
 

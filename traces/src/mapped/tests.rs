@@ -60,7 +60,7 @@ const SAMPLES: [Sample; 7] = [
             "time,small\nmin,machines\n0,5\n60,2",
         ],
         totals: "Sum,7",
-        unusual_header: "Valid from,small",
+        unusual_header: "Valid from,Machines available",
         conflicting: Some("2025-03-04 00:00,7"),
     },
     Sample {
@@ -136,6 +136,7 @@ impl Sample {
             "" => format!("jobs:{path} --cluster 1:cpu=8,ram=32Gi"),
             "machine." => format!("jobs:{path},{folder}/jobs"),
             "catalogue." => format!("jobs:{folder}/jobs --catalogue {path}"),
+            "spot." => format!("jobs:{folder}/jobs --cluster 1:cpu=8,type=small,spot=true,max=9"),
             _ => format!("jobs:{folder}/jobs --cluster 1:cpu=8,ram=32Gi"),
         };
         source.extend(columns.iter().flat_map(|choice| [" --columns ", choice]));

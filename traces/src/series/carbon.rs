@@ -2,7 +2,7 @@
 
 use cell::cost::Series;
 
-use super::{SPOT, SeriesOptions, TIME_FIELD, clock, read_samples, series_of, value_columns};
+use super::{SeriesOptions, TIME_FIELD, clock, read_samples, series_of, value_columns};
 use crate::doctor::Examiner;
 use crate::error::{TraceError, quoted};
 use crate::history::History;
@@ -19,7 +19,7 @@ const SCHEMA: Schema = Schema {
         Field::new("intensity", Kind::Intensity, ""),
         Field::new("unit", Kind::Text, "").or_tentatively("unit units"),
     ],
-    ..SPOT
+    ..super::SCHEMA
 };
 const INTENSITY: usize = 1;
 const UNIT: usize = 2;
