@@ -198,21 +198,41 @@ impl<'h> Lab<'h> {
         let reading = Arc::clone(lock(&self.inputs).entry(setup.input_key()).or_default());
         let read = || {
             let input = setup.read().map_err(|error| format!("{error:#}"))?;
-            let is_new = |line: &&String| lock(&self.told).insert((*line).clone());
-            self.notes(&input).iter().filter(is_new).for_each(|line| self.host.note(line));
+            self.tell_once(&self.notes(&input));
             Ok(Arc::new(input))
         };
         reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
     }
 
-    /// Returns what the reader says about a trace. A data frame has its lasting name there, and not its temporary one.
+    fn tell_once(&self, notes: &[String]) {
+        let is_new = |line: &&String| lock(&self.told).insert((*line).clone());
+        notes.iter().filter(is_new).for_each(|line| self.host.note(line));
+    }
+
+    /// Returns what the reader says about a trace.
     pub(super) fn notes(&self, input: &Input) -> Vec<String> {
-        let Some(temporary) = self.host.frame_folder() else { return input.notes() };
-        input
-            .notes()
+        self.with_lasting_names(input.notes())
+    }
+
+    /// Prints and returns how the carbon and spot tables of this process's requests are read.
+    pub(super) fn tell_series_notes(&self, requests: &[Request]) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let setups = requests
             .iter()
-            .map(|note| note.replace(&*temporary.to_string_lossy(), FRAMES))
-            .collect()
+            .map(|request| self.setup_of(request))
+            .filter(|setup| seen.insert(setup.series_key()));
+        let notes = setups.flat_map(|setup| {
+            self.input(&setup).map(|input| setup.series_notes(&input)).unwrap_or_default()
+        });
+        let notes = self.with_lasting_names(notes.collect());
+        self.tell_once(&notes);
+        notes
+    }
+
+    /// Replaces the temporary name of each data frame in some notes with its lasting one.
+    fn with_lasting_names(&self, notes: Vec<String>) -> Vec<String> {
+        let Some(temporary) = self.host.frame_folder() else { return notes };
+        notes.iter().map(|note| note.replace(&*temporary.to_string_lossy(), FRAMES)).collect()
     }
 
     /// Returns the traces of this process's requests, each once.

@@ -254,7 +254,9 @@ impl Planned {
             }
             check_parameters(lab.host.code(), &options, &planned.requests)?;
             let inputs = lab.inputs_of(&planned.requests);
-            planned.notes = distinct(inputs.iter().flat_map(|input| lab.notes(input)));
+            let of_series = lab.tell_series_notes(&planned.requests);
+            planned.notes =
+                distinct(inputs.iter().flat_map(|input| lab.notes(input)).chain(of_series));
             planned.suited =
                 distinct(inputs.iter().flat_map(|it| metrics_for(it, planned.study.resample)));
             Ok(planned)

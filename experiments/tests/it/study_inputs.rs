@@ -146,3 +146,11 @@ fn a_stored_slurm_conf_finds_the_file_that_it_includes() {
     assert!(site.run("run study.yaml --out out --with-inputs").contains("holds 3 input files"));
     moved(site).run("verify artifact");
 }
+
+#[test]
+fn a_study_says_once_which_columns_of_each_table_it_reads() {
+    let (_, notes) = site().ends(0, "run study.yaml --out out");
+    for prefix in ["catalogue", "carbon", "speeds", "usage"] {
+        assert_eq!(notes.matches(&format!(": columns {prefix}.")).count(), 1, "{prefix}: {notes}");
+    }
+}

@@ -167,6 +167,24 @@ impl Setup {
         }
     }
 
+    /// Returns a text that is the same for setups that read the same carbon and spot tables in the same way. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn series_key(&self) -> String {
+        let tables = self.replay().map(|run| [&run.carbon, &run.spot_series]);
+        format!("{} {tables:?}", self.input_key())
+    }
+
+    /// Says how the carbon and spot tables are read. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn series_notes(&self, input: &Input) -> Vec<String> {
+        match (self.replay(), &input.0) {
+            (Some(run), Read::History(work)) => run.series_notes(work),
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the name of the policy.
     #[must_use]
     pub fn policy(&self) -> &str {
