@@ -7,7 +7,8 @@ use cell::internal::expand_host_list;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 
 use super::machines::{
-    COUNT_MAX, add_alike, add_node, divided, gpus_of_a_node, join_partition, set_type, summary,
+    COUNT_MAX, add_alike, add_node, divided, gpus_of_a_node, join_partition, set_type,
+    shrink_to_one_machine, summary,
 };
 use super::offer::{self, Offer, add_spare};
 use super::preset::Preset;
@@ -243,7 +244,7 @@ impl Inventory {
                 }
             }
         } else {
-            machine.capacity = part.clone();
+            shrink_to_one_machine(&mut machine);
             let spare_count = most.map_or(0, |most| most - count);
             add_alike(&mut self.machines, count.saturating_mul(parts), &machine)
                 .and_then(|()| {
@@ -264,10 +265,11 @@ impl Inventory {
     }
 
     /// Adds a node, or gives a known node the partitions and features of this one. Returns whether anything was new.
-    fn add_named(&mut self, node: Machine, may_repeat: bool) -> Result<bool, String> {
+    fn add_named(&mut self, mut node: Machine, may_repeat: bool) -> Result<bool, String> {
         if let Some(positions) = self.positions_of.get(&node.name) {
             let known = &mut self.machines[positions.clone()];
-            if !may_repeat || known[0].capacity != divided(node.capacity).1 {
+            shrink_to_one_machine(&mut node);
+            if !may_repeat || known[0].capacity != node.capacity {
                 return Err("is there twice".to_owned());
             }
             let count_before = known[0].attributes.len();

@@ -143,6 +143,24 @@ pub(super) fn divided(node: Capacity) -> (u64, Capacity) {
     (count, Capacity { cpu, ram, disk: node.disk.map(|it| Bytes(it.0 / count)), gpu_count })
 }
 
+/// Multiplies the price and the power of a machine, as for a part of a node.
+pub(super) fn scale_terms(machine: &mut Machine, factor: f64) {
+    let mut terms = machine.terms();
+    terms.price = terms.price.map(|price| price * factor);
+    terms.power = terms.power.map(|power| power.map(|watts| watts * factor));
+    machine.set_terms(terms);
+}
+
+/// Turns a node into one of the machines that it is [`divided`] into, and returns their number.
+pub(super) fn shrink_to_one_machine(node: &mut Machine) -> u64 {
+    let count;
+    (count, node.capacity) = divided(node.capacity.clone());
+    if count > 1 {
+        scale_terms(node, 1.0 / count as f64);
+    }
+    count
+}
+
 /// Adds machines that are alike, and names them by their numbers.
 pub(crate) fn add_alike(
     machines: &mut Vec<Machine>,
@@ -161,8 +179,7 @@ pub(crate) fn add_alike(
 
 /// Adds a node under its name, or the machines that it is [`divided`] into.
 pub(super) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result<(), String> {
-    let parts;
-    (parts, node.capacity) = divided(node.capacity);
+    let parts = shrink_to_one_machine(&mut node);
     if parts > 1 {
         return add_alike(machines, parts, &node);
     }
