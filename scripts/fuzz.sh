@@ -66,6 +66,9 @@ begin() {
         trace 18 $jobs >"$2/recognised"
         trace 7 <(table 'NodeName=n CPUTot=8' ' Gres=gpu:t4:2 RealMemory=900 Partitions=a') \
             <(table 'JobID|#Submit|#Start|#End|#ReqTRES' '1|#5|#6|#9|#gres/gpu:t4=1') >"$2/scontrol"
+        trace 7 <(table 'NODELIST|CPUS|GRES' 'n[1-2]|8|gpu:a:2,gpu:b:18' 'm|4|gpu:a:1') \
+            <(table 'JobID|Submit|Elapsed|ReqTRES' {1,2+0}'|5|6|cpu=8,gres/gpu:a=1' {2+1,3}'|5|6|cpu=19,node=3' '4|5|6|gres/gpu=1') \
+            >"$2/mixed-nodes"
         trace 7 <(table 'NODELIST NODES CPUS' 'n[1-2] 2 8' 'm 1 4') \
             <(echo '{"jobs":[{"job_id":1,"time":{"submission":5,"start":6,"end":9},"tres":{"allocated":[{"type":"node","count":3}]}}]}') \
             >"$2/sacct-json"

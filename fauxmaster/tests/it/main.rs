@@ -15,6 +15,7 @@ mod exports;
 mod feature_pairs;
 mod formats;
 mod google;
+mod gpu_types;
 mod invariants;
 mod kube;
 #[cfg(feature = "kube-binary")]

@@ -146,15 +146,6 @@ fn fair_share_says_that_it_knows_only_the_users_of_the_log() {
 }
 
 #[test]
-fn a_node_with_two_gpu_types_is_divided_unless_a_job_needs_the_whole() {
-    let mixed = "NODELIST|CPUS|GRES\nm|32|gpu:a100:4,gpu:t4:4";
-    assert_metric(&site("nodes,jobs", mixed, JOBS), "", "makespan_s", 7200.0);
-    let wide = site("nodes,jobs", mixed, &JOBS.replace("cpu=4", "cpu=32"));
-    assert!(said(&wide, "").contains("cannot be divided by type"));
-    assert_metric(&wide, "", "makespan_s", 7200.0);
-}
-
-#[test]
 fn abridged_and_cut_listings_are_read_or_doubted() {
     for (listing, words) in [
         (
@@ -176,25 +167,10 @@ fn abridged_and_cut_listings_are_read_or_doubted() {
 
 #[test]
 fn a_job_starts_on_the_unequal_nodes_that_it_ran_on() {
-    let nodes = "NODELIST|CPUS|GRES\na|16|gpu:2\nb|32|gpu:8\nc|64|gpu:8";
-    for tres in ["cpu=80", "cpu=100", "cpu=112", "cpu=17,gres/gpu=17"] {
+    let nodes = "NODELIST|CPUS|GRES\na|16|gpu:2\nb|32|gpu:4\nc|64|gpu:8";
+    for tres in ["cpu=80", "cpu=100", "cpu=112", "cpu=13,gres/gpu=13", "cpu=112,gres/gpu=14"] {
         let jobs =
             format!("JobID|Submit|Elapsed|AllocTRES\n1|2025-03-04T00:00:00|01:00:00|{tres},node=3");
         assert_metric(&site("nodes,jobs", nodes, &jobs), "--queue fcfs", "makespan_s", 3600.0);
-    }
-}
-
-#[test]
-fn dividing_nodes_by_gpu_type_strands_no_job_of_several_nodes() {
-    for (nodes, jobs) in [
-        ("n[1-2]|32|gpu:a100:2,gpu:t4:2", "0,100,48,4,1,a100"),
-        ("n1|32|gpu:a100:2,gpu:t4:1\nn2|32|gpu:a100:1,gpu:t4:1", "0,50,2,1,1,a100\n50,50,4,5,2,"),
-    ] {
-        let site = site(
-            "jobs:nodes,jobs",
-            &format!("NODELIST|CPUS|GRES\n{nodes}"),
-            &format!("submit,duration,cpu,gpu,nodes,wish\n{jobs}"),
-        );
-        assert_metric(&site, "--columns gpu-type=wish", "makespan_s", 100.0);
     }
 }

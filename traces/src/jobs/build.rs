@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use cell::{Band, DomainKind, Job, Machine, MilliCpu, Spread, Task, UserId};
 
+use super::division::{Adjustment, Divider, Division};
 use super::gigabytes::{self, Request};
-use super::machines::Room;
 use super::read::{JobRow, Jobs, priority_of};
 use super::rooms::Rooms;
-use super::span::{self, Parts};
+use super::span::{self, CPU, Part};
 use crate::batch_log::ServiceRow;
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::{TraceError, quoted};
@@ -24,6 +24,9 @@ pub(super) const DAY_US: u64 = 86_400_000_000;
 pub(crate) const DATE_US_MIN: u64 = 500_000_000_000_000;
 
 const NO_SUCH_GPUS: &str = "jobs that ask for a GPU type which none of their machines has, left out unless you add --columns gpu-type=-";
+const SPREAD: &str =
+    "jobs that are too large for one GPU type's share of a node, and span such shares";
+const REDUCED: &str = "jobs that are too large for one GPU type's share of a node, and get only its cores and memory unless you add --columns gpu-type=-";
 const DIVIDED_EVENLY: &str = "jobs on parts of several nodes, whose cores are divided evenly although the recorded schedule may have differed";
 
 /// What the machines have.
@@ -87,7 +90,9 @@ pub(crate) fn build(
         examiner.tell(&jobs.file, warning);
     }
     let origin_us = set_clock(&jobs, examiner);
-    super::mixed_nodes::divide(&mut machines, &jobs, examiner);
+    let whole_nodes = super::mixed_nodes::divide(&mut machines, &jobs, examiner)
+        .map_err(|problem| reader.source.error(problem))?;
+    let divider = Divider { spans: jobs.spans, whole_nodes };
     let rooms = Rooms::of(&mut machines, &mut jobs, examiner);
     let dependencies = dependencies(&jobs, examiner)?;
     if dependencies.is_empty() {
@@ -159,23 +164,28 @@ pub(crate) fn build(
                 "jobs without a run time, taken to run as long as others",
             );
         }
-        let [(count, _), (more, [milli_cpu, ..])] = parts(job, room, has, jobs.spans);
+        let Division { parts, adjustment } = divider.divide(job, amounts(job, has), &room.sizes);
+        let (part_count, milli_cpu) = (Part::count_all(&parts), parts[parts.len() - 1].each[CPU]);
         let fills_nodes = || room.sizes.iter().any(|(size, _)| size.cpu.0 == milli_cpu);
         if job.nodes > 1 && job.hosts > 0 && job.milli_gpu == 0 && !fills_nodes() {
             remark(FindingKind::SplitJob, DIVIDED_EVENLY);
         }
-        if count + more > u64::from(job.nodes) {
-            remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
+        match adjustment {
+            Some(Adjustment::Spread) => remark(FindingKind::SplitJob, SPREAD),
+            Some(Adjustment::Reduced) => remark(FindingKind::ClippedValue, REDUCED),
+            None if part_count > u64::from(job.nodes) => {
+                remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
+            }
+            None => {}
         }
-        if job.bounds.is_some()
-            && (count + more > 1 || job.service > 0 || job.is_gang == Some(false))
+        if job.bounds.is_some() && (part_count > 1 || job.service > 0 || job.is_gang == Some(false))
         {
             let problem =
                 "an elastic job is one row, and a gang of `tasks` that each fit a machine";
             return Err(jobs.place(job).field("max-tasks", problem));
         }
-        has_gangs |= is_gang(job, count + more) || job.is_component;
-        task_count = (count + more)
+        has_gangs |= is_gang(job, part_count) || job.is_component;
+        task_count = part_count
             .saturating_mul(job.bounds.map_or(job.tasks, |it| it[1]).into())
             .saturating_add(task_count);
         submissions.check_room(task_count).map_err(|it| jobs.place(job).field("tasks", it))?;
@@ -240,12 +250,11 @@ pub(crate) fn build(
         let room = |job: &JobRow| rooms.get(job).expect("it was kept");
         let (mut tasks, mut is_one) = (Vec::new(), !has_gangs);
         for job in rows.iter().map(|&at| &jobs.rows[at]) {
-            let (before, parts) = (tasks.len(), parts(job, room(job), has, jobs.spans));
-            tasks.reserve_exact(
-                usize::try_from((parts[0].0 + parts[1].0) * u64::from(job.tasks)).unwrap_or(0),
-            );
-            for (count, part) in parts {
-                let limit = span::limit(part, has.ram && job.ram.is_some());
+            let parts = divider.divide(job, amounts(job, has), &room(job).sizes).parts;
+            let (before, part_count) = (tasks.len(), Part::count_all(&parts));
+            tasks.reserve_exact(usize::try_from(part_count * u64::from(job.tasks)).unwrap_or(0));
+            for Part { count, each } in parts {
+                let limit = span::limit(each, has.ram && job.ram.is_some());
                 for _ in 0..count * u64::from(job.tasks) {
                     tasks.push(Task::new(
                         u32::try_from(tasks.len()).expect("they were counted"),
@@ -253,7 +262,7 @@ pub(crate) fn build(
                     ));
                 }
             }
-            is_one |= is_gang(job, parts[0].0 + parts[1].0) && rows.len() == 1 || job.is_component;
+            is_one |= is_gang(job, part_count) && rows.len() == 1 || job.is_component;
             let first_task = submissions.add_tasks(
                 tasks.len() - before,
                 job.priority,
@@ -283,7 +292,7 @@ pub(crate) fn build(
             user: UserId(first.user),
             priority: first.priority,
             constraints: room(first).constraints.clone(),
-            different_machines: keeps_parts_apart(first, room(first), has),
+            different_machines: first.nodes > 1 && !first.is_component,
             spread: max_per_domain.map_or(Vec::new(), |_| {
                 vec![Spread { domain: DomainKind::Machine, max_per_domain }]
             }),
@@ -336,34 +345,6 @@ fn amounts(job: &JobRow, has: Has) -> span::Amounts {
         if job.milli_gpu > 0 || !has.cpu { job.milli_gpu } else { 1000 * u64::from(job.nodes) };
     let cpu = job.milli_cpu.filter(|_| has.cpu).unwrap_or(by_gpus);
     [cpu, job.ram.filter(|_| has.ram).unwrap_or(0), job.milli_gpu, job.disk]
-}
-
-/// Whether each part of a job needs a node of its own.
-fn keeps_parts_apart(job: &JobRow, room: &Room, has: Has) -> bool {
-    let node_count = u64::from(job.nodes);
-    let uneven = || span::on_unequal_nodes(amounts(job, has), node_count, &room.sizes);
-    node_count > 1
-        && !job.is_component
-        && uneven().is_none_or(|[(large_count, _), (small_count, _)]| {
-            large_count + small_count == node_count
-        })
-}
-
-fn parts(job: &JobRow, room: &Room, has: Has, spans: bool) -> Parts {
-    let amounts = amounts(job, has);
-    if job.nodes > 1 {
-        let parts = span::evenly(amounts, job.nodes.into());
-        if let Some(uneven) = span::on_unequal_nodes(amounts, job.nodes.into(), &room.sizes) {
-            return uneven;
-        }
-        let fits =
-            |(count, part): &(u64, _)| *count == 0 || span::by_nodes(*part, &room.sizes)[1].0 == 0;
-        // The nodes of --cluster may be smaller than the recorded ones.
-        if parts.iter().all(fits) {
-            return parts;
-        }
-    }
-    span::by_nodes(amounts, if spans { &room.sizes } else { &[] })
 }
 
 fn submission(job: &JobRow, number: u64, origin_us: u64) -> Submission {

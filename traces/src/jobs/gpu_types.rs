@@ -2,7 +2,7 @@
 
 use cell::{Constraint, Machine, Predicate, Strength};
 
-use crate::records::plain;
+use crate::records::{items, plain};
 
 /// Begins the attribute of a type. Its value is the number of such GPUs, or `true` if that is not stated.
 const PREFIX: &str = "gpu-type/";
@@ -10,8 +10,20 @@ const PREFIX: &str = "gpu-type/";
 /// Begins the attribute of the machines that satisfy a request, whose spelling may differ from the machines' own.
 const REQUEST_PREFIX: &str = "serves-gpu-type/";
 
+/// In a request, this stands for the machines without GPUs.
+pub(super) const NO_GPUS: &str = "no-gpus";
+
 pub(crate) fn add(machine: &mut Machine, name: &str) {
     machine.attributes.entry(format!("{PREFIX}{name}")).or_insert_with(|| "true".to_owned());
+}
+
+/// Gives a machine the types of a node, and their numbers unless it states its own.
+pub(super) fn copy(node: &Machine, machine: &mut Machine) {
+    for (key, count) in node.attributes.iter().filter(|(key, _)| key.starts_with(PREFIX)) {
+        if machine.attributes.get(key).is_none_or(|own| own == "true") {
+            machine.attributes.insert(key.clone(), count.clone());
+        }
+    }
 }
 
 pub(super) fn keep_only(machine: &mut Machine, name: &str) {
@@ -52,10 +64,15 @@ pub(super) fn are_all_known<'a>(machines: impl Iterator<Item = &'a Machine>) -> 
 }
 
 /// Whether the words of a request are part of a type's name. A slice such as `a100_1g.5gb` is no `a100`.
-pub(super) fn is_part_of(wanted: &str, name: &str) -> bool {
+fn is_part_of(wanted: &str, name: &str) -> bool {
     let spaced = |text: &str| format!(" {} ", text.to_lowercase().replace(['-', '_'], " "));
     let is_slice = |text: &str| text.contains("g.") && text.ends_with("gb");
     spaced(name).contains(&spaced(wanted)) && is_slice(name) == is_slice(wanted)
+}
+
+/// Whether a type can be meant by a request such as `a100|h100`.
+pub(super) fn may_serve(name: &str, request: &str) -> bool {
+    items(request).any(|wanted| plain(name) == plain(wanted) || is_part_of(wanted, name))
 }
 
 /// Marks the machines that have the requested type, or one of the types in `a100|h100`, and returns the constraint for them.
@@ -68,14 +85,14 @@ pub(super) fn mark(machines: &mut [Machine], request: &str) -> Constraint {
         Some(_) => of(machine).any(fits),
         None => fits(machine.machine_type()),
     };
-    for wanted in crate::records::items(request).filter(|wanted| !plain(wanted).is_empty()) {
+    for wanted in items(request).filter(|wanted| !plain(wanted).is_empty()) {
         let is_same = |name: &str| plain(name) == plain(wanted);
         let has_word = |name: &str| is_part_of(wanted, name);
         let is_exact = machines.iter().any(|machine| has(machine, &is_same));
-        for machine in machines
-            .iter_mut()
-            .filter(|machine| has(machine, if is_exact { &is_same } else { &has_word }))
-        {
+        for machine in machines.iter_mut().filter(|machine| match wanted {
+            NO_GPUS => machine.capacity.gpu_count == 0,
+            _ => has(machine, if is_exact { &is_same } else { &has_word }),
+        }) {
             machine.attributes.insert(attribute.clone(), "true".to_owned());
         }
     }

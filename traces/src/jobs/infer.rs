@@ -1,7 +1,8 @@
 //! The smallest cluster that a table of jobs shows: `--cluster infer`.
 //!
-//! If the jobs name their nodes, each node gets the most CPUs and GPUs that were in use on it at once, and the partitions and
-//! features of its jobs. Otherwise all nodes are as large as the largest part of a job, and as many as the peak needs. Nodes that stayed
+//! If the jobs name their nodes, each node gets the most CPUs and GPUs that were in use on it at once, and the partitions,
+//! features and GPU types of its jobs.
+//! Otherwise all nodes are as large as the largest part of a job, and as many as the peak needs. Nodes that stayed
 //! idle are not seen. Memory is left out: jobs rarely fill it, so its peak would constrain what the real nodes did not.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::internal::expand_host_list;
 use cell::{Capacity, Machine, MilliCpu};
 
-use super::features;
 use super::machines::{COUNT_MAX, add_alike, add_node, divided, join_partition};
 use super::read::{JobRow, Jobs};
+use super::{features, gpu_types};
+use crate::records::items;
 use crate::submissions::{Run, TASK_COUNT_MAX};
 
 /// GPUs of a node, where nothing else tells: those of the usual servers.
@@ -133,8 +135,17 @@ impl Inferred {
     }
 }
 
+/// What the jobs on one node show of it.
+#[derive(Default)]
+struct SeenNode<'a> {
+    uses: Uses,
+    /// The numbers of their partitions and features.
+    kinds: BTreeSet<[u32; 2]>,
+    gpu_requests: BTreeSet<&'a str>,
+}
+
 fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
-    let mut nodes: BTreeMap<String, (Uses, BTreeSet<[u32; 2]>)> = BTreeMap::new();
+    let mut nodes: BTreeMap<String, SeenNode<'_>> = BTreeMap::new();
     let mut use_count = 0;
     for job in ran.iter().filter(|it| it.hosts > 0) {
         let list = &jobs.hosts.all[job.hosts as usize];
@@ -143,16 +154,17 @@ fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
         let share = amounts(job).map(|it| it / hosts.len() as u64);
         use_count += hosts.len() as u64;
         for host in hosts {
-            let (uses, kinds) = nodes.entry(host).or_default();
+            let SeenNode { uses, kinds, gpu_requests } = nodes.entry(host).or_default();
             uses.add(job, share);
             kinds.insert([job.partition, job.features]);
+            gpu_requests.extend(job.gpu_type.as_deref().filter(|_| job.milli_gpu > 0));
         }
         if use_count > TASK_COUNT_MAX || nodes.len() as u64 > COUNT_MAX {
             return Err("names too many nodes".to_owned());
         }
     }
     let mut machines = Vec::new();
-    for (name, (uses, kinds)) in nodes {
+    for (name, SeenNode { uses, kinds, gpu_requests }) in nodes {
         let mut machine = Machine { name, capacity: capacity(uses.peak()), ..Machine::default() };
         for [partition, wanted] in kinds.into_iter().map(|it| it.map(|it| it as usize)) {
             if partition > 0 && jobs.partitions.all.len() > 2 {
@@ -160,6 +172,9 @@ fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
             }
             features::add(&mut machine, &jobs.features.all[wanted]);
         }
+        let types =
+            gpu_requests.into_iter().flat_map(items).filter(|name| *name != gpu_types::NO_GPUS);
+        types.for_each(|name| gpu_types::add(&mut machine, name));
         add_node(&mut machines, machine)?;
     }
     Ok(machines)

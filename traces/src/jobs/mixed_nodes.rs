@@ -1,145 +1,208 @@
 //! Nodes with several types of GPUs.
 //!
-//! All GPUs of a machine are alike to the scheduler. So such a node becomes one machine for each type, unless that would leave
-//! no room for a job that the whole node could run.
+//! All GPUs of a machine are alike to the scheduler, so such a node becomes one machine for each type. Its cores and memory go
+//! to the types in proportion to what their jobs ask for. `division` deals with jobs that are too large for these machines.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use cell::queue::PARTITION_PREFIX;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 
 use super::gpu_types;
-use super::read::{JobRow, Jobs};
+use super::machines::{add_node, divided, scale_terms};
+use super::read::Jobs;
+use super::span::{self, Amounts, CPU, DISK, GPU, RAM};
 use crate::doctor::Examiner;
-use crate::records::items;
+use crate::records::rounded;
 
-/// What a job needs of each of its nodes.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Need<'a> {
-    partition: &'a str,
-    gpu_type: Option<&'a str>,
-    milli_cpu: u64,
-    bytes: u64,
-    milli_gpu: u64,
-    node_count: usize,
+/// For the size of each machine that is a part of a node, the size of the largest such node.
+pub(super) type WholeNodes = BTreeMap<Capacity, Capacity>;
+
+/// What some jobs with GPUs ask for.
+#[derive(Clone, Copy, Default)]
+struct Demand {
+    total: [f64; 4],
+    /// The most that one job asks of one node.
+    largest: Amounts,
 }
 
-impl<'a> Need<'a> {
-    /// Returns the needs of the job's smaller and larger parts. GPUs are not divided.
-    fn of(job: &'a JobRow, jobs: &'a Jobs) -> [Self; 2] {
-        let per_node = |amount: u64| amount / u64::from(job.nodes.max(1));
-        let even = per_node(job.milli_gpu);
-        [(even / 1000 * 1000).max(even.min(1000)), even.next_multiple_of(1000)].map(|milli_gpu| {
-            Self {
-                partition: &jobs.partitions.all[job.partition as usize],
-                gpu_type: job.gpu_type.as_deref(),
-                milli_cpu: per_node(job.milli_cpu.unwrap_or(0)),
-                bytes: per_node(job.ram.unwrap_or(0)),
-                milli_gpu,
-                node_count: job.nodes.max(1) as usize,
-            }
-        })
+impl Demand {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            total: std::array::from_fn(|resource| self.total[resource] + other.total[resource]),
+            largest: std::array::from_fn(|resource| {
+                self.largest[resource].max(other.largest[resource])
+            }),
+        }
     }
 
-    fn fits(&self, machine: &Machine) -> bool {
-        let is_wanted = |name: &str| {
-            self.gpu_type.is_none_or(|request| {
-                items(request).any(|wanted| gpu_types::is_part_of(wanted, name))
-            })
-        };
-        let gpu_count: u64 = gpu_types::counts(machine)
-            .filter(|(name, _)| is_wanted(name))
-            .map(|(_, count)| u64::from(count))
-            .sum();
-        let mut partitions = machine
-            .attributes
-            .keys()
-            .filter_map(|key| key.strip_prefix(PARTITION_PREFIX))
-            .peekable();
-        let is_in_partition = self.partition.is_empty()
-            || partitions.peek().is_none()
-            || partitions.any(|name| name == self.partition);
-        // A size of 0 was not stated, and constrains nothing.
-        let holds = |size: u64, amount: u64| size == 0 || amount <= size;
-        is_in_partition
-            && self.milli_gpu <= gpu_count * 1000
-            && holds(machine.capacity.cpu.0, self.milli_cpu)
-            && holds(machine.capacity.ram.0, self.bytes)
+    /// Returns how much of a resource these jobs take on average when they keep some GPUs busy.
+    fn typical(&self, resource: usize, gpu_count: u32) -> f64 {
+        self.total[resource] * f64::from(gpu_count) * 1000.0 / self.total[GPU].max(1.0)
     }
 }
 
-/// Returns a machine for each type, with cores and memory in proportion to its GPUs. `None` if the number of each type is not
-/// known, or the node has a price or a power, which belong to the whole.
-fn parts_of(node: &Machine) -> Option<Vec<Machine>> {
-    let whole = &node.capacity;
-    let counted: u64 = gpu_types::counts(node).map(|(_, count)| u64::from(count)).sum();
-    (counted > 0 && counted == u64::from(whole.gpu_count) && node.terms() == Default::default())
-        .then_some(())?;
-    let part = |(name, gpu_count): (&str, u32)| {
-        let share = |amount: u64| amount.saturating_mul(gpu_count.into()) / counted;
-        let disk = whole.disk.map(|disk| Bytes(share(disk.0)));
-        let capacity = Capacity {
-            cpu: MilliCpu(share(whole.cpu.0)),
-            ram: Bytes(share(whole.ram.0)),
-            disk,
-            gpu_count,
-        };
+/// Returns for each GPU type of the machines the demand of the jobs that may use it.
+fn demands(machines: &[Machine], jobs: &Jobs) -> BTreeMap<String, Demand> {
+    let mut by_request: BTreeMap<Option<&str>, Demand> = BTreeMap::new();
+    for job in jobs.rows.iter().filter(|job| job.milli_gpu > 0) {
+        let asked =
+            [job.milli_cpu.unwrap_or(job.milli_gpu), job.ram.unwrap_or(0), job.milli_gpu, job.disk];
+        let demand = by_request.entry(job.gpu_type.as_deref()).or_default();
+        *demand = demand.plus(Demand {
+            total: asked.map(|amount| amount as f64 * f64::from(job.tasks)),
+            largest: asked.map(|amount| amount / u64::from(job.nodes.max(1))),
+        });
+    }
+
+    let mut by_type = BTreeMap::new();
+    for name in machines.iter().flat_map(gpu_types::of) {
+        by_type.entry(name.to_owned()).or_insert_with(|| {
+            let served = by_request.iter().filter(|(request, _)| {
+                request.is_none_or(|request| gpu_types::may_serve(name, request))
+            });
+            served.map(|(_, demand)| *demand).fold(Demand::default(), Demand::plus)
+        });
+    }
+    by_type
+}
+
+/// Divides an amount by weights, in multiples of `step`, so that nothing is lost.
+fn shares(amount: u64, weights: &[f64], step: u64) -> Vec<u64> {
+    let total_weight: f64 = weights.iter().sum();
+    let (mut weight_so_far, mut given) = (0.0, 0);
+    let share = |weight: &f64| {
+        weight_so_far += weight;
+        let steps =
+            rounded(amount.div_ceil(step) as f64 * (weight_so_far / total_weight)).unsigned_abs();
+        let share = steps.saturating_mul(step).min(amount) - given;
+        given += share;
+        share
+    };
+    weights.iter().map(share).collect()
+}
+
+/// Divides a resource of a node among its GPU types. Each type gets room for its largest job if the node has enough for all.
+fn shares_of(node: &Machine, resource: usize, demands: &BTreeMap<String, Demand>) -> Vec<u64> {
+    let amount = span::amounts(&node.capacity)[resource];
+    let weigh = |weight: &dyn Fn(&Demand, u32) -> f64| -> Vec<f64> {
+        gpu_types::counts(node).map(|(name, gpu_count)| weight(&demands[name], gpu_count)).collect()
+    };
+    let generous = weigh(&|demand, gpu_count| {
+        demand.typical(resource, gpu_count).max(demand.largest[resource] as f64)
+    });
+    let weights = match generous.iter().sum::<f64>() {
+        0.0 => weigh(&|_, gpu_count| gpu_count.into()),
+        wanted if wanted <= amount as f64 => generous,
+        _ => weigh(&|demand, gpu_count| demand.typical(resource, gpu_count)),
+    };
+    // Cores stay whole, unless a type with jobs would then have none.
+    let serves_all = |shares: &Vec<u64>| {
+        shares.iter().zip(&weights).all(|(share, weight)| *share > 0 || *weight == 0.0)
+    };
+    let in_cores = (resource == CPU).then(|| shares(amount, &weights, 1000));
+    in_cores.filter(serves_all).unwrap_or_else(|| shares(amount, &weights, 1))
+}
+
+/// Returns a machine for each GPU type of a node.
+fn parts_of(node: &Machine, demands: &BTreeMap<String, Demand>) -> Vec<Machine> {
+    let [cpu, ram] = [CPU, RAM].map(|resource| shares_of(node, resource, demands));
+    let disk = node.capacity.disk.map(|_| shares_of(node, DISK, demands));
+    let part = |(position, (name, gpu_count)): (usize, (&str, u32))| {
+        let disk = disk.as_ref().map(|shares| Bytes(shares[position]));
+        let capacity =
+            Capacity { cpu: MilliCpu(cpu[position]), ram: Bytes(ram[position]), disk, gpu_count };
         let mut part = Machine { name: format!("{}-{name}", node.name), capacity, ..node.clone() };
         gpu_types::keep_only(&mut part, name);
+        scale_terms(&mut part, f64::from(gpu_count) / f64::from(node.capacity.gpu_count));
         part
     };
-    Some(gpu_types::counts(node).map(part).collect())
+    gpu_types::counts(node).enumerate().map(part).collect()
+}
+
+/// A node as its table had it.
+struct Node {
+    whole: Machine,
+    /// The number of equal machines that it was read as. A node with very many GPUs is [`divided`].
+    machine_count: usize,
+}
+
+impl Node {
+    /// Returns the node that the machines begin with; `None` if it is for rent, or its types do not add up to its GPUs.
+    fn first_of(machines: &[Machine]) -> Option<Self> {
+        let first = &machines[0];
+        let gpu_count =
+            gpu_types::counts(first).try_fold(0_u32, |sum, (_, count)| sum.checked_add(count))?;
+        let (count, piece) = divided(Capacity { gpu_count, ..Capacity::default() });
+        let pieces = machines.get(..usize::try_from(count).ok()?)?;
+        let is_piece = |machine: &Machine| {
+            machine.capacity.gpu_count == piece.gpu_count && machine.attributes == first.attributes
+        };
+        if gpu_count == 0 || first.terms().is_for_rent || !pieces.iter().all(is_piece) {
+            return None;
+        }
+
+        let [cpu, ram, _, disk] =
+            span::amounts(&first.capacity).map(|amount| amount.saturating_mul(count));
+        let disk = first.capacity.disk.map(|_| Bytes(disk));
+        let mut whole = Machine {
+            capacity: Capacity { cpu: MilliCpu(cpu), ram: Bytes(ram), disk, gpu_count },
+            ..first.clone()
+        };
+        scale_terms(&mut whole, count as f64);
+        Some(Self { whole, machine_count: pieces.len() })
+    }
 }
 
 /// Divides the nodes with several types, if any job asks for a type.
-pub(super) fn divide(machines: &mut Vec<Machine>, jobs: &Jobs, examiner: &mut Examiner) {
+pub(super) fn divide(
+    machines: &mut Vec<Machine>,
+    jobs: &Jobs,
+    examiner: &mut Examiner,
+) -> Result<WholeNodes, String> {
     let is_mixed = |machine: &Machine| gpu_types::of(machine).count() > 1;
+    let mut whole_nodes = WholeNodes::new();
     if jobs.rows.iter().all(|job| job.gpu_type.is_none()) || !machines.iter().any(is_mixed) {
-        return;
+        return Ok(whole_nodes);
     }
-    let mut needs: BTreeSet<Need<'_>> =
-        jobs.rows.iter().flat_map(|job| Need::of(job, jobs)).collect();
-    needs.retain(|need| {
-        machines
-            .iter()
-            .filter(|machine| !is_mixed(machine) && need.fits(machine))
-            .nth(need.node_count - 1)
-            .is_none()
-    });
-    // A job that fits no node spans nodes in a way that depends on their sizes, so all nodes that it may use stay whole.
-    let spanning = needs.iter().filter(|need| !machines.iter().any(|machine| need.fits(machine)));
-    let spanning: BTreeSet<Need<'_>> = spanning
-        .map(|need| Need { milli_cpu: 0, bytes: 0, milli_gpu: need.milli_gpu.min(1000), ..*need })
-        .collect();
-    let (mut first_divided, mut first_whole) = (None, None);
-    for node in std::mem::take(machines) {
-        if !is_mixed(&node) {
-            machines.push(node);
+
+    let demands = demands(machines, jobs);
+    let (mut of_divided, mut of_undivided) = (None, None);
+    let as_read = std::mem::take(machines);
+    let mut rest = &as_read[..];
+    while let Some(first) = rest.first() {
+        let node = is_mixed(first).then(|| Node::first_of(rest)).flatten();
+        rest = &rest[node.as_ref().map_or(1, |node| node.machine_count)..];
+        let Some(Node { whole, .. }) = node else {
+            if is_mixed(first) {
+                of_undivided.get_or_insert_with(|| format!("{UNDIVIDED}, as on {}", first.name));
+            }
+            machines.push(first.clone());
             continue;
-        }
-        let holds_all = |parts: &Vec<Machine>| {
-            !spanning.iter().any(|need| need.fits(&node))
-                && needs
-                    .iter()
-                    .all(|need| !need.fits(&node) || parts.iter().any(|part| need.fits(part)))
         };
-        if let Some(parts) = parts_of(&node).filter(holds_all) {
-            first_divided.get_or_insert(node.name);
-            machines.extend(parts);
-        } else {
-            first_whole.get_or_insert_with(|| node.name.clone());
-            machines.push(node);
+        let parts = parts_of(&whole, &demands);
+        of_divided.get_or_insert_with(|| format!("{DIVIDED}, such as {}", described(&parts)));
+        for part in parts {
+            let (_, size) = divided(part.capacity.clone());
+            let largest = whole_nodes.entry(size).or_default();
+            *largest = whole.capacity.clone().max(largest.clone());
+            add_node(machines, part)?;
         }
     }
-    for (first, outcome) in [
-        (first_divided, "become a machine for each type, with cores and memory in proportion"),
-        (first_whole, "cannot be divided by type, so a job for one type may use any of their GPUs"),
-    ] {
-        if let Some(name) = first {
-            examiner.tell(
-                &jobs.file,
-                format!("nodes with several GPU types, such as {name}, {outcome}"),
-            );
-        }
-    }
+    of_divided.into_iter().chain(of_undivided).for_each(|note| examiner.tell(&jobs.file, note));
+    Ok(whole_nodes)
+}
+
+const DIVIDED: &str = "nodes with several GPU types become a machine for each type";
+const UNDIVIDED: &str = "a job for one GPU type may use all GPUs of a node with several types if the node is for rent, or no GRES such as gpu:a100:2,gpu:t4:2 counts them";
+
+fn described(parts: &[Machine]) -> String {
+    let described = parts.iter().map(|part| {
+        format!(
+            "{} (cpu={},gpu={})",
+            part.name,
+            part.capacity.cpu.0 as f64 / 1e3,
+            part.capacity.gpu_count
+        )
+    });
+    described.collect::<Vec<_>>().join(" and ")
 }

@@ -9,12 +9,15 @@
 //! - `extra_columns`: the columns that only users' policies and metrics read.
 //! - `machines`: the machines. `machine_table` reads them, and `infer` finds them from the jobs.
 //!   `offer`: their prices and other terms.
-//! - `rooms`: which of them a job may use, by its partition, its `features` and its type of GPU (`gpu_types`, `mixed_nodes`).
+//! - `rooms`: which of them a job may use, by its partition, its `features` and its type of GPU
+//!   (`gpu_types`, `mixed_nodes`, `components`).
 //! - `gigabytes`: warns of jobs that miss a machine size only because a GB is less than a GiB.
 //! - `build`: makes tasks of the jobs, and the history.
-//! - `span`: divides a job among nodes.
+//! - `division`: divides a job among nodes, with `span` or `unequal_nodes`.
 
 mod build;
+pub(crate) mod components;
+mod division;
 mod eligible;
 pub(crate) mod extra_columns;
 pub(crate) mod features;
@@ -24,7 +27,6 @@ pub(crate) mod gpu_types;
 pub(crate) mod infer;
 pub(crate) mod machine_table;
 pub(crate) mod machines;
-
 mod mixed_nodes;
 pub(crate) mod offer;
 mod plausibility;
@@ -34,6 +36,7 @@ mod rooms;
 mod span;
 #[cfg(test)]
 mod tests;
+mod unequal_nodes;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -84,7 +87,7 @@ pub(crate) fn machines_of(
     let count = known
         .map(|(node, machine)| {
             features::copy(node, machine);
-            gpu_types::of(node).for_each(|name| gpu_types::add(machine, name));
+            gpu_types::copy(node, machine);
         })
         .count();
     let and_types = if nodes.iter().any(|node| gpu_types::of(node).next().is_some()) {

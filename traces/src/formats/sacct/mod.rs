@@ -14,7 +14,7 @@ use crate::doctor::{Examiner, FindingKind};
 use crate::error::TraceError;
 use crate::format::{Format, Probe};
 use crate::gres;
-use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
+use crate::jobs::{self, Extra, JobRow, Jobs, Preset, components};
 use crate::mapped::units::Kind;
 use crate::records::rounded;
 use crate::submissions::Run;
@@ -264,10 +264,10 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
         let first = jobs.rows[rows[0]].clone();
         let is_apart = rows.iter().any(|&at| jobs.rows[at].partition != first.partition);
         let has_one_wish = rows.iter().all(|&at| jobs.rows[at].features == first.features);
-        let has_one_gpu_type = rows.iter().all(|&at| jobs.rows[at].gpu_type == first.gpu_type);
-        if !has_one_gpu_type {
-            let note = "heterogeneous jobs of which only some components ask for a GPU type, and which may use any GPU";
-            jobs.remark(examiner, FindingKind::OrphanConstraint, note, &first);
+        let gang: Vec<&JobRow> = rows.iter().map(|&at| &jobs.rows[at]).collect();
+        let gpu_type = components::shared_gpu_type(&gang);
+        if gpu_type.is_none() && gang.iter().any(|job| job.gpu_type.is_some()) {
+            jobs.remark(examiner, FindingKind::OrphanConstraint, components::WITHOUT_TYPE, &first);
         }
         let note = match is_apart {
             true => {
@@ -288,7 +288,7 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
             job.partition = if is_apart { 0 } else { job.partition };
             // One gang has one set of rules.
             job.features = if has_one_wish { job.features } else { 0 };
-            job.gpu_type.take_if(|_| !has_one_gpu_type);
+            job.gpu_type.clone_from(&gpu_type);
         }
     }
 }
