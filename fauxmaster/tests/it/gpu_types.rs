@@ -115,7 +115,39 @@ fn inferred_machines_have_the_types_that_their_jobs_asked_for() {
             "0,0,100,1,a100,a",
             "0,100,100,1,a100,a",
             "0,0,10,1,t4,t",
+            "0,10,10,1,a100|t4,t",
         ],
     );
     assert_metric(&site, "--cluster infer --columns gpu-type=wish", "makespan_s", 200.0);
+}
+
+#[test]
+fn no_component_takes_the_only_place_of_another() {
+    let plain = "a|32|gpu:a100:4\nb|16|gpu:a100:1\nt|32|gpu:t4:4";
+    assert_makespan(
+        &site(plain, &["0+0|cpu=8,gres/gpu:a100=4", "0+1|cpu=16,gres/gpu:a100=1", FOR_A100S[0]]),
+        200.0,
+    );
+    let mixed = "n[1-2]|32|gpu:a100:2,gpu:t4:2";
+    assert_makespan(
+        &site(mixed, &["1+0|cpu=32", "1+1|cpu=32,gres/gpu:a100=2", "2|cpu=16,gres/gpu:t4=2"]),
+        200.0,
+    );
+}
+
+#[test]
+fn a_node_with_many_slices_loses_no_gpu_and_no_core() {
+    for slices in [21, 35] {
+        let for_all_slices = format!("1|cpu=21,gres/gpu:1g.5gb={slices}");
+        assert_makespan(
+            &site(&format!("m|32|gpu:a100:1,gpu:1g.5gb:{slices}"), &[&for_all_slices, "2|cpu=32"]),
+            200.0,
+        );
+    }
+}
+
+#[test]
+fn a_job_for_two_types_at_once_gets_a_note() {
+    let site = site(MIXED, &["1|cpu=4,gres/gpu:a100=1,gres/gpu:t4=1"]);
+    assert!(said(&site, "").contains("1 jobs that ask for several GPU types at once"));
 }

@@ -92,8 +92,15 @@ pub(crate) fn build(
     let origin_us = set_clock(&jobs, examiner);
     let whole_nodes = super::mixed_nodes::divide(&mut machines, &jobs, examiner)
         .map_err(|problem| reader.source.error(problem))?;
-    let divider = Divider { spans: jobs.spans, whole_nodes };
     let rooms = Rooms::of(&mut machines, &mut jobs, examiner);
+    super::components::merge_cramped(
+        &mut jobs,
+        &rooms,
+        &whole_nodes,
+        &|job| amounts(job, has),
+        examiner,
+    );
+    let divider = Divider { spans: jobs.spans, whole_nodes };
     let dependencies = dependencies(&jobs, examiner)?;
     if dependencies.is_empty() {
         reader.parents = Parents::None;

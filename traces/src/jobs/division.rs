@@ -62,7 +62,8 @@ impl Divider {
         usual: &[Part],
         sizes: &Sizes,
     ) -> Option<Division> {
-        if !sizes.iter().any(|(size, _)| self.whole_nodes.contains_key(size)) {
+        // `components` has made heterogeneous jobs fit as a whole.
+        if job.is_component || !sizes.iter().any(|(size, _)| self.whole_nodes.contains_key(size)) {
             return None;
         }
         let undivided = Vec::from_iter(
@@ -79,8 +80,7 @@ impl Divider {
 
         // All tasks of a job share its constraints, so a job for one type cannot borrow the cores next to another type.
         // Spreading would also make one gang of independent tasks.
-        let may_spread =
-            job.tasks == 1 && job.bounds.is_none() && (job.service == 0 || job.is_component);
+        let may_spread = job.tasks == 1 && job.bounds.is_none() && job.service == 0;
         let spread = || {
             let divided = Vec::from_iter(
                 sizes.iter().filter(|(size, _)| self.whole_nodes.contains_key(size)).cloned(),
@@ -100,7 +100,13 @@ impl Divider {
                 .filter(|_| may_spread)?,
         };
         let parts = self.reduced(&on_nodes, sizes);
-        let adjustment = (parts != on_nodes).then_some(Adjustment::Reduced);
+        // Dividing again may round away a unit for each part.
+        let mut losses = Part::sum(&on_nodes)
+            .into_iter()
+            .zip(Part::sum(&parts))
+            .map(|(asked, given)| asked.saturating_sub(given));
+        let adjustment =
+            losses.any(|loss| loss >= Part::count_all(&parts)).then_some(Adjustment::Reduced);
         Some(Division { parts, adjustment })
     }
 
@@ -128,7 +134,13 @@ impl Divider {
             }
             part
         };
-        parts.iter().map(reduce).collect()
+        let parts: Vec<Part> = parts.iter().map(reduce).collect();
+        // Parts that shrank in different resources could take each other's machines.
+        let sum = Part::sum(&parts);
+        (parts.len() > 1)
+            .then(|| unequal_nodes::among(sum, Part::count_all(&parts), sizes))
+            .flatten()
+            .unwrap_or(parts)
     }
 }
 

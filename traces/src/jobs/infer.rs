@@ -144,6 +144,19 @@ struct SeenNode<'a> {
     gpu_requests: BTreeSet<&'a str>,
 }
 
+/// Gives a node the types that its jobs asked for. A request for one of several adds nothing if the node has one already.
+fn add_gpu_types(node: &mut Machine, requests: &BTreeSet<&str>) {
+    let types_in =
+        |request| Vec::from_iter(items(request).filter(|name| *name != gpu_types::NO_GPUS));
+    let mut requests = Vec::from_iter(requests.iter().copied().map(types_in));
+    requests.sort_by_key(Vec::len);
+    for types in requests {
+        if !gpu_types::of(node).any(|known| types.contains(&known)) {
+            types.into_iter().for_each(|name| gpu_types::add(node, name));
+        }
+    }
+}
+
 fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
     let mut nodes: BTreeMap<String, SeenNode<'_>> = BTreeMap::new();
     let mut use_count = 0;
@@ -172,9 +185,7 @@ fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
             }
             features::add(&mut machine, &jobs.features.all[wanted]);
         }
-        let types =
-            gpu_requests.into_iter().flat_map(items).filter(|name| *name != gpu_types::NO_GPUS);
-        types.for_each(|name| gpu_types::add(&mut machine, name));
+        add_gpu_types(&mut machine, &gpu_requests);
         add_node(&mut machines, machine)?;
     }
     Ok(machines)

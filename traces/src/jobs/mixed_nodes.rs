@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 
 use super::gpu_types;
-use super::machines::{add_node, divided, scale_terms};
+use super::machines::{COUNT_MAX, divided, scale_terms};
 use super::read::Jobs;
 use super::span::{self, Amounts, CPU, DISK, GPU, RAM};
 use crate::doctor::Examiner;
@@ -119,6 +119,31 @@ fn parts_of(node: &Machine, demands: &BTreeMap<String, Demand>) -> Vec<Machine> 
     gpu_types::counts(node).enumerate().map(part).collect()
 }
 
+/// Splits a part with more GPUs than a machine may have. Unlike [`divided`], this keeps the remainders.
+fn pieces_of(part: Machine) -> Vec<Machine> {
+    let (count, _) = divided(part.capacity.clone());
+    if count == 1 {
+        return vec![part];
+    }
+    let [cpu, ram, gpu, disk] = span::amounts(&part.capacity);
+    let gpu_counts = Vec::from_iter(
+        (0..count).map(|position| u32::try_from((gpu / 1000 + position) / count).unwrap_or(0)),
+    );
+    let weights = Vec::from_iter(gpu_counts.iter().copied().map(f64::from));
+    let [cpu, ram, disk] = [cpu, ram, part.capacity.disk.map_or(0, |_| disk)]
+        .map(|amount| shares(amount, &weights, 1));
+    let piece = |(position, gpu_count): (usize, u32)| {
+        let disk = part.capacity.disk.map(|_| Bytes(disk[position]));
+        let capacity =
+            Capacity { cpu: MilliCpu(cpu[position]), ram: Bytes(ram[position]), disk, gpu_count };
+        let mut piece =
+            Machine { name: format!("{}-{position}", part.name), capacity, ..part.clone() };
+        scale_terms(&mut piece, f64::from(gpu_count) / f64::from(part.capacity.gpu_count));
+        piece
+    };
+    gpu_counts.into_iter().enumerate().map(piece).collect()
+}
+
 /// A node as its table had it.
 struct Node {
     whole: Machine,
@@ -143,6 +168,14 @@ impl Node {
 
         let [cpu, ram, _, disk] =
             span::amounts(&first.capacity).map(|amount| amount.saturating_mul(count));
+        // The pieces were rounded down from what were most likely whole cores and MiB.
+        let restored = |amount: u64, unit| {
+            amount
+                .checked_next_multiple_of(unit)
+                .filter(|whole| whole - amount < count)
+                .unwrap_or(amount)
+        };
+        let (cpu, ram) = (restored(cpu, 1000), restored(ram, 1 << 20));
         let disk = first.capacity.disk.map(|_| Bytes(disk));
         let mut whole = Machine {
             capacity: Capacity { cpu: MilliCpu(cpu), ram: Bytes(ram), disk, gpu_count },
@@ -181,11 +214,13 @@ pub(super) fn divide(
         };
         let parts = parts_of(&whole, &demands);
         of_divided.get_or_insert_with(|| format!("{DIVIDED}, such as {}", described(&parts)));
-        for part in parts {
-            let (_, size) = divided(part.capacity.clone());
-            let largest = whole_nodes.entry(size).or_default();
+        for part in parts.into_iter().flat_map(pieces_of) {
+            let largest = whole_nodes.entry(part.capacity.clone()).or_default();
             *largest = whole.capacity.clone().max(largest.clone());
-            add_node(machines, part)?;
+            machines.push(part);
+        }
+        if machines.len() as u64 > COUNT_MAX {
+            return Err(format!("its GPU types make more than {COUNT_MAX} machines"));
         }
     }
     of_divided.into_iter().chain(of_undivided).for_each(|note| examiner.tell(&jobs.file, note));

@@ -6,7 +6,7 @@ use cell::{Constraint, Machine};
 
 use super::machines::{Partitions, Room};
 use super::read::{JobRow, Jobs};
-use super::{components, features, gpu_types};
+use super::{features, gpu_types};
 use crate::doctor::{Examiner, FindingKind};
 
 /// By the numbers of partition and features; `None` if there is no such machine.
@@ -113,38 +113,7 @@ impl Rooms {
                 jobs.rows[at].gpu_type = None;
             }
         }
-        let rooms = Self { for_any_gpu: rooms, by_gpu_type };
-        rooms.free_cramped_components(jobs, examiner);
-        rooms
-    }
-
-    /// Takes the GPU type from a heterogeneous job whose components without GPUs may need the machines of other types.
-    fn free_cramped_components(&self, jobs: &mut Jobs, examiner: &mut Examiner) {
-        let mut gangs: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
-        for (position, job) in jobs
-            .rows
-            .iter()
-            .enumerate()
-            .filter(|(_, job)| job.is_component && job.gpu_type.is_some())
-        {
-            gangs.entry(job.service).or_default().push(position);
-        }
-        for positions in gangs.into_values() {
-            let gang: Vec<&JobRow> =
-                positions.iter().map(|&position| &jobs.rows[position]).collect();
-            let is_cramped = |room: &Room| !components::are_sure_to_start(&gang, &room.sizes);
-            if gang.iter().any(|job| job.milli_gpu == 0)
-                && self.get(gang[0]).is_some_and(is_cramped)
-            {
-                jobs.remark(
-                    examiner,
-                    FindingKind::OrphanConstraint,
-                    components::WITHOUT_TYPE,
-                    gang[0],
-                );
-                positions.into_iter().for_each(|position| jobs.rows[position].gpu_type = None);
-            }
-        }
+        Self { for_any_gpu: rooms, by_gpu_type }
     }
 
     pub(super) fn get(&self, job: &JobRow) -> Option<&Room> {

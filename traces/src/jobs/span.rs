@@ -44,6 +44,12 @@ impl Part {
         parts.iter().map(|part| part.count).sum()
     }
 
+    pub(super) fn sum(parts: &[Self]) -> Amounts {
+        std::array::from_fn(|resource| {
+            parts.iter().map(|part| part.each[resource] * part.count).sum()
+        })
+    }
+
     pub(super) fn fits(&self, machine: &Capacity) -> bool {
         amounts(machine).into_iter().zip(self.each).all(|(has, wanted)| wanted <= has)
     }

@@ -147,6 +147,10 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
             has_others,
             "jobs with licences or generic resources other than GPUs, which constrain nothing",
         ),
+        (
+            job.gpu_type.as_ref().is_some_and(|types| types.contains('|')),
+            "jobs that ask for several GPU types at once, and may get any mix of them",
+        ),
         (has_slices, "jobs with MIG instances, each of which counts as a GPU"),
     ] {
         if is_so {
