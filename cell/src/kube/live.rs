@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::eviction::{DrainedNode, Eviction};
 use super::{NodeTerm, Objects, Pod, Requirement};
 use crate::id::{JobId, MachineId, TaskId};
 
@@ -20,6 +21,10 @@ pub struct Live {
     /// Positions of the disruption budgets that let a pod be evicted which is not ready, whatever else they allow.
     #[serde(default)]
     pub budgets_evicting_unready: BTreeSet<usize>,
+    /// By name, the nodes that are protected or have attach limits. This is unstable.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub drained_nodes: BTreeMap<String, DrainedNode>,
 }
 
 /// A pod as it stands in a dump.
@@ -43,6 +48,10 @@ pub struct LivePod {
     /// Whether the pod reports that it is not ready.
     #[serde(default)]
     pub is_unready: bool,
+    /// What evicting the pod would do. This is unstable.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub eviction: Eviction,
 }
 
 /// All that filters and scores read of a pod.

@@ -8,6 +8,7 @@
 //!
 //! Source: the Kubernetes API (`core/v1`, `policy/v1`) as of v1.36.
 
+pub(crate) mod eviction;
 mod live;
 mod pod;
 mod requests;

@@ -17,10 +17,12 @@
 //! - Finished and gated pods do not count. A pod that is being deleted counts as long as it is
 //!   bound. A pod on a node that is not in the dump counts, unless it exists for that node alone.
 
+mod eviction;
 mod live;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cell::internal::DrainedNode;
 use cell::kube::{
     Labels, NODE_NAME_FIELD, NodeTerm, Objects, Pod, Requirement, Selector, Toleration,
     TolerationOperator,
@@ -87,6 +89,13 @@ pub(super) fn assemble(
         let (machine, gpus_clipped) = machine(&node);
         report(&node, gpus_clipped, &place, examiner);
         cell.machines.push(machine);
+        let drained = DrainedNode {
+            protection: dump.protections.remove(&node.name),
+            attach_limits: dump.attach_limits.get(&node.name).cloned().unwrap_or_default(),
+        };
+        if drained != DrainedNode::default() {
+            kube.live.drained_nodes.insert(node.name.clone(), drained);
+        }
         kube.nodes.push(node);
     }
     let machine_ids: BTreeMap<String, MachineId> = cell

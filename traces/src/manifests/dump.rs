@@ -7,6 +7,7 @@ use cell::kube::{Amounts, Labels, Node, Pod, PreemptionPolicy, Selector, Volume}
 
 use super::admission::RuntimeClass;
 use super::budget::Budget;
+use super::eviction::{Marks, Tolerance};
 use super::kind::Kind;
 use super::pod::Template;
 use crate::input::Place;
@@ -78,6 +79,8 @@ pub(super) struct LivePod {
     pub(super) is_preempted: bool,
     /// The pod with the requests that it holds during an in-place resize.
     pub(super) resized: Option<Pod>,
+    /// What the pod says about its eviction.
+    pub(super) marks: Marks,
 }
 
 /// The number of pods that a controller wants.
@@ -110,6 +113,8 @@ pub(super) struct Controller {
     pub(super) is_fallback: bool,
     /// Whether its pods are meant to start together.
     pub(super) is_gang: bool,
+    /// How it takes the eviction of its pods.
+    pub(super) tolerance: Tolerance,
     /// The template of its pods.
     pub(super) template: Template,
     /// Path of the template's pod spec in the object.
@@ -130,10 +135,10 @@ pub(super) struct PriorityClass {
 /// The contents of an object.
 #[derive(Debug)]
 pub(super) enum Object {
-    /// A node, and its kubelet's version.
-    Node(Node, Option<String>),
-    /// A persistent volume.
-    Volume(Volume),
+    /// A node, its kubelet's version, and the annotation that forbids removing it.
+    Node { node: Node, version: Option<String>, protection: Option<String> },
+    /// A persistent volume, and its CSI driver.
+    Volume { volume: Volume, driver: Option<String> },
     /// The volume that a claim is bound to.
     Claim(Option<String>),
     /// A pod.
@@ -174,6 +179,12 @@ pub(super) struct Dump {
     pub(super) kubelet_versions: BTreeSet<String>,
     /// Persistent volumes by name.
     pub(super) volumes: BTreeMap<String, Volume>,
+    /// The CSI drivers of those that have one.
+    pub(super) volume_drivers: BTreeMap<String, String>,
+    /// For each CSINode, the limits of its drivers.
+    pub(super) attach_limits: BTreeMap<String, BTreeMap<String, i64>>,
+    /// For each protected node, its annotation.
+    pub(super) protections: BTreeMap<String, String>,
     /// The volumes of bound claims, by namespace and name.
     pub(super) claims: BTreeMap<(String, String), String>,
     /// Pods.
@@ -205,11 +216,13 @@ impl Dump {
     /// Adds an object to those of its kind.
     pub(super) fn add(&mut self, identity: Identity, place: Place, object: Object) {
         match object {
-            Object::Node(node, version) => {
+            Object::Node { node, version, protection } => {
+                self.protections.extend(protection.map(|mark| (identity.name, mark)));
                 self.nodes.push((place, node));
                 self.kubelet_versions.extend(version);
             }
-            Object::Volume(volume) => {
+            Object::Volume { volume, driver } => {
+                self.volume_drivers.extend(driver.map(|driver| (identity.name.clone(), driver)));
                 self.volumes.insert(identity.name, volume);
             }
             Object::Claim(volume) => {
@@ -269,6 +282,7 @@ impl Dump {
             assumed: None,
             is_fallback: false,
             is_gang: false,
+            tolerance: Tolerance::Unlimited,
             template,
             spec_path: "spec".to_owned(),
             selector: None,

@@ -28,6 +28,7 @@ mod budget;
 mod custom;
 mod daemon;
 mod dump;
+mod eviction;
 mod fault;
 mod gpu_share;
 mod kind;

@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use super::admission::{RuntimeClass, default_requests};
 use super::budget::Budget;
 use super::dump::{Identity, LivePod, Object, Origin, PriorityClass};
+use super::eviction::{self, Marks};
 use super::fault::Fault;
 use super::kind::Kind;
 use super::node::node;
@@ -192,12 +193,17 @@ impl<'d> Reading<'d> {
             Kind::Node => {
                 let version =
                     self.spot.at("status.nodeInfo").and_then(|it| it.text("kubeletVersion"));
-                Object::Node(
-                    node(&self.decode()?, &self.identity.name)?,
-                    version.map(str::to_owned),
-                )
+                let of: core::Node = self.decode()?;
+                Object::Node {
+                    node: node(&of, &self.identity.name)?,
+                    version: version.map(str::to_owned),
+                    protection: eviction::node_protection(&of),
+                }
             }
-            Kind::PersistentVolume => Object::Volume(volume::volume(&self.decode()?)?),
+            Kind::PersistentVolume => {
+                let of: core::PersistentVolume = self.decode()?;
+                Object::Volume { volume: volume::volume(&of)?, driver: eviction::driver(&of) }
+            }
             Kind::PersistentVolumeClaim => {
                 let claim: core::PersistentVolumeClaim = self.decode()?;
                 Object::Claim(claim.spec.and_then(|spec| spec.volume_name))
@@ -283,6 +289,7 @@ impl<'d> Reading<'d> {
                 .map(|condition| condition.status == "True")
                 .next(),
             is_mirror: annotations.contains_key(MIRROR),
+            marks: Marks::of(spec, annotations),
             origin: self.origin(&pod.metadata),
         })
     }

@@ -66,7 +66,7 @@ impl<'d> Owners<'d> {
 
     /// Returns the controller that made a pod, or that usually makes controllers like the pod's
     /// missing one.
-    fn maker(&self, pod: &LivePod) -> Option<usize> {
+    pub(super) fn maker(&self, pod: &LivePod) -> Option<usize> {
         self.parent(&pod.origin).or_else(|| self.maker_of_missing(pod))
     }
 

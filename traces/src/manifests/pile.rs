@@ -24,6 +24,8 @@ pub(super) struct Pile {
     stamps: BTreeMap<Identity, (usize, Stamp)>,
     /// Number of names that were generated, by kind, namespace and beginning of the name.
     names: BTreeMap<(Kind, String, String), u32>,
+    /// For each CSINode, the limits of its drivers. Only drains use them, so the kind counts as unread.
+    pub(super) attach_limits: BTreeMap<String, BTreeMap<String, i64>>,
     /// Findings about the objects.
     pub(super) findings: GroupedFindings,
     /// Error of the first file that was skipped because it is not YAML.
@@ -137,7 +139,7 @@ impl Pile {
 
     /// Returns the objects sorted by kind, and the findings about them.
     pub(super) fn sorted(self) -> (Dump, GroupedFindings) {
-        let mut dump = Dump::default();
+        let mut dump = Dump { attach_limits: self.attach_limits, ..Dump::default() };
         for (identity, place, object) in self.objects {
             dump.add(identity, place, object);
         }

@@ -10,7 +10,7 @@ use super::kind::{Kind, KindLookup};
 use super::objects::{Reading, identity, is_admitted, missing, other_hook};
 use super::pile::Pile;
 use super::tree::{Spot, Tree};
-use super::{assemble, row};
+use super::{assemble, eviction, row};
 use crate::doctor::Examiner;
 use crate::error::{TraceError, quoted};
 use crate::finding::FindingKind;
@@ -65,7 +65,15 @@ impl Taker<'_> {
                 self.pile.findings.add(FindingKind::MisspelledKind, place, detail);
                 return self.pass_over(kind, api_version, spot);
             }
-            KindLookup::Unread => return self.pass_over(kind, api_version, spot),
+            KindLookup::Unread => {
+                if kind == "CSINode"
+                    && let Some(name) =
+                        spot.get("metadata").and_then(|metadata| metadata.text("name"))
+                {
+                    self.pile.attach_limits.insert(name.to_owned(), eviction::attach_limits(spot));
+                }
+                return self.pass_over(kind, api_version, spot);
+            }
         };
         if kind.makes_pods()
             && !is_admitted(spot)

@@ -7,6 +7,7 @@ use k8s_openapi::api::{apps::v1 as apps, batch::v1 as batch, core::v1 as core};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 
 use super::dump::{Controller, Origin, Shape};
+use super::eviction::Tolerance;
 use super::fault::Fault;
 use super::objects::Reading;
 use super::pod::{Template, template};
@@ -90,7 +91,8 @@ pub(super) fn job(reading: &Reading<'_>) -> Result<Controller, Fault> {
     let of: batch::Job = reading.decode()?;
     let spec = of.spec.as_ref().ok_or_else(no_spec)?;
     let shape = of_job(spec, of.status.as_ref())?;
-    Ok(Controller { shape, ..replicated(reading, &of.metadata, None, &spec.template)? })
+    let tolerance = Tolerance::of_job(spec, of.status.as_ref());
+    Ok(Controller { shape, tolerance, ..replicated(reading, &of.metadata, None, &spec.template)? })
 }
 
 /// Reads a CronJob as one of the jobs that it makes, or as none if it is suspended.
@@ -133,6 +135,7 @@ fn of_one_pod(
         assumed: None,
         is_fallback: false,
         is_gang: false,
+        tolerance: Tolerance::Unlimited,
         template: template.map_err(|fault| fault.within(&spec_path))?,
         spec_path,
         selector: None,

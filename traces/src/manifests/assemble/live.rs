@@ -77,10 +77,10 @@ impl Assembly<'_, '_> {
 
     /// Adds the specs of the job that comes next.
     pub(super) fn keep(&mut self, group: &AlikeTasks<'_>, specs: Specs) {
-        let (job, kept) = (JobId::from_index(self.cell.jobs.len()), &mut self.kube.live);
+        let job = JobId::from_index(self.cell.jobs.len());
         for ((position, (_, live)), spec) in (0..).zip(&group.tasks).zip(specs.of_task) {
             let mut pod = kube::LivePod::default();
-            pod.spec = kept.specs.len() + spec;
+            pod.spec = self.kube.live.specs.len() + spec;
             if let Some(live) = live {
                 pod.name.clone_from(&live.origin.identity.name);
                 pod.start = live.start;
@@ -91,11 +91,13 @@ impl Assembly<'_, '_> {
                     live.origin.controller.as_ref().is_some_and(|it| it.0.kind == Kind::DaemonSet);
                 pod.is_preempted = live.is_preempted;
                 pod.is_unready = live.is_ready == Some(false);
+                let spec = &specs.all[spec];
+                pod.eviction = self.eviction(live, spec.desired.as_deref().unwrap_or(&spec.pod));
             } else if specs.all[spec].volumes.is_empty() {
                 continue;
             }
-            kept.pods.insert(TaskId { job, position }, pod);
+            self.kube.live.pods.insert(TaskId { job, position }, pod);
         }
-        kept.specs.extend(specs.all);
+        self.kube.live.specs.extend(specs.all);
     }
 }
