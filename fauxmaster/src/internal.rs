@@ -11,6 +11,10 @@ use crate::compact::{self, CompactError, CompactOptions, CompactRules};
 pub use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed, shortened};
 pub use crate::focus::{AGAINST_RECORD, ASKED_FOR, Focus, Measure};
 use crate::kube::config::policy_by_name;
+pub use crate::kube::eviction::{
+    Consent, count_csi_nodes_as_read, kept_nodes, limit_moves, movers,
+};
+pub use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::Drains;
 pub use crate::measure::names::{custom_quantity, is_replay_metric, title};
 pub use crate::measure::observe::{Observer, Stage};
@@ -47,14 +51,14 @@ pub fn metrics_for(input: &Input, resamples: bool) -> Vec<String> {
     input.history().map_or(Vec::new(), |it| Focus::names_for(it, resamples))
 }
 
-/// Returns the pods and nodes of a cluster that a drain leaves alone, as `removable --force` has them.
+/// Returns the pods and nodes of a cluster that a drain leaves alone, as `removable` has them.
 #[must_use]
-pub fn drain_scope(start: &Snapshot<'_>, options: &PassOptions<'_>) -> Scope {
+pub fn drain_scope(start: &Snapshot<'_>, options: &PassOptions<'_>, consent: Consent) -> Scope {
     start
         .cell()
         .kube
         .as_ref()
-        .map(|_| Drains::new(start.clone(), options, true).scope())
+        .map(|_| Drains::new(start.clone(), options, consent).scope())
         .unwrap_or_default()
 }
 

@@ -13,7 +13,7 @@ use experiments::internal::ReplayDesign;
 use experiments::program::ReportArgs;
 use fauxmaster::args::{CompactShape, PackShape, PolicyArgs, TraceArgs, share, up_to};
 use fauxmaster::internal::interrupt::{self, is_interrupted};
-use fauxmaster::internal::{CsvFile, softened_job_count};
+use fauxmaster::internal::{CsvFile, DrainArgs, count_csi_nodes_as_read, softened_job_count};
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::{PackOptions, QueueChoice, arrivals};
 use indicatif::ProgressBar;
@@ -23,7 +23,8 @@ use optimizer::budget::Budget;
 use optimizer::cheapest::Market;
 use optimizer::compact::{Setup, Trades};
 use optimizer::infeasible::WorkloadDoesNotFit;
-use optimizer::placements::{Placements, write_moves, write_placements};
+use optimizer::placements::{Placements, write_moves_of_pods, write_placements};
+use optimizer::repack::cluster::ClusterAdvice;
 use optimizer::repack::{Goal, Limit, RepackOptions, Start};
 use optimizer::report::{BoundReport, ImprovedReport, ParetoReport};
 use optimizer::scene::{self, Fill};
@@ -180,6 +181,8 @@ struct RepackArgs {
     /// search.
     #[arg(long, value_name = "BUDGET", default_value = "10s")]
     budget: Budget,
+    #[command(flatten)]
+    drain: DrainArgs,
     /// Write the moves to this JSON file.
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
@@ -704,17 +707,38 @@ fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
         only: args.empty.clone(),
         max_load: args.max_load,
     };
-    let trace = args.trace.load_aloud(NAME)?;
-    let search = || watched("repacking", None, |_| repack::repack(&trace, &options));
+    let mut trace = args.trace.load()?;
+    count_csi_nodes_as_read(&mut trace.doctor);
+    if !args.trace.quiet {
+        fauxmaster::notes::tell(NAME, &trace, &[], fauxmaster::Start::Empty);
+    }
+    let scheduler = args.drain.scheduler(&trace.cell, &options.pack.policy)?;
+    let consent = args.drain.consent;
+    let search = || watched("repacking", None, |_| repack::repack_with(&trace, &options, consent));
     check_writable(args.moves.as_deref())?;
     let report = args.placements.around(&trace, search, |it| from_ref(&it.placements))?;
+    let advice = trace
+        .cell
+        .kube
+        .as_ref()
+        .map(|_| ClusterAdvice::of(&trace, &options, &scheduler, consent, &report))
+        .transpose()?;
     if let Some(path) = &args.moves {
-        write_moves(CsvFile::create(path)?, &report.moves)?;
+        write_moves_of_pods(
+            CsvFile::create(path)?,
+            &report.moves,
+            advice.as_ref().map(|advice| &advice.pods[..]),
+        )?;
     }
-    if let Some(path) = &args.plan {
-        repack::save_plan(&report.moves, path)?;
+    match (&args.plan, &advice) {
+        (Some(path), Some(advice)) => repack::save_json(&advice.moves(), path)?,
+        (Some(path), None) => repack::save_plan(&report.moves, path)?,
+        (None, _) => {}
     }
-    let done = answer(args.json, &report, &report.failures, table::of_repack)?;
+    let done = match &advice {
+        Some(advice) => answer(args.json, advice, &report.failures, ClusterAdvice::text)?,
+        None => answer(args.json, &report, &report.failures, table::of_repack)?,
+    };
     let Some(reason) = report.reason.as_ref().filter(|_| !is_interrupted()) else {
         return Ok(done);
     };

@@ -98,13 +98,29 @@ pub fn write_placements(
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn write_moves(mut file: CsvFile, moves: &[MoveReport]) -> anyhow::Result<()> {
-    file.write(["task", "from", "to", "cost", "gain"])?;
-    for it in moves {
+pub fn write_moves(file: CsvFile, moves: &[MoveReport]) -> anyhow::Result<()> {
+    write_moves_of_pods(file, moves, None)
+}
+
+/// Does the same with a last column for the pod of each move, if the cell is a Kubernetes cluster. This is unstable.
+///
+/// # Errors
+/// If the file cannot be written.
+#[doc(hidden)]
+pub fn write_moves_of_pods(
+    mut file: CsvFile,
+    moves: &[MoveReport],
+    pods: Option<&[Option<String>]>,
+) -> anyhow::Result<()> {
+    file.write(Vec::from_iter(
+        ["task", "from", "to", "cost", "gain"].into_iter().chain(pods.map(|_| "pod")),
+    ))?;
+    for (position, it) in moves.iter().enumerate() {
         file.write((
             [&it.task, &it.from, &it.to].map(|name| text(Some(name.clone()))),
             it.cost,
             it.gain,
+            Vec::from_iter(pods.map(|pods| text(pods[position].clone()))),
         ))?;
     }
     file.finish()

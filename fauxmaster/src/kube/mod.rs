@@ -4,13 +4,16 @@
 //! - [`real`]: the real kube-scheduler as a policy.
 //! - [`check`] and [`decisions`]: hold the model to cases with known outcomes, and to recorded decisions.
 //! - [`capacity`] and [`scale_down`]: how many more pods fit on a cluster, and which nodes it could do without.
+//! - `eviction` and `safe_drain`: which pods may be evicted, and which drains hold under the cluster's own scheduler.
 
 pub mod capacity;
 mod case;
 pub mod check;
 pub mod config;
 pub mod decisions;
+pub(crate) mod eviction;
 pub mod real;
+pub(crate) mod safe_drain;
 pub mod scale_down;
 mod scaling;
 
@@ -30,6 +33,16 @@ pub fn pod_name(cell: &Cell, task: TaskId) -> Option<String> {
     let kube = cell.kube.as_ref()?;
     let live = kube.live.pods.get(&task).filter(|live| !live.name.is_empty())?;
     Some(format!("{}/{}", kube.pod_of(task).namespace, live.name))
+}
+
+/// Returns the name of a task's pod, or else of the task.
+fn shown_name(cell: &Cell, task: TaskId) -> String {
+    pod_name(cell, task).unwrap_or_else(|| cell.task_name(task))
+}
+
+/// Returns the name of the policy that models a cluster's version of kube-scheduler, or else the newest version.
+pub(crate) fn own_scheduler(cell: &Cell) -> String {
+    format!("kube-{}", release_of(cell).filter(|release| release.is_modelled()).unwrap_or_default())
 }
 
 /// Returns a cluster in which no pod preempts another.

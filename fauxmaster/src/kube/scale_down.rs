@@ -15,12 +15,9 @@ use scheduler::{Accounting, PassOptions, Policy, Session, Slot, Snapshot, Step};
 use serde::Serialize;
 
 use super::capacity::ruled_out;
-use super::pod_name;
+use super::eviction::{Consent, Evictions, for_draining, goes_with_node, movers, why_node_stays};
 use crate::internal::interrupt;
 use crate::{PackOptions, workload};
-
-const CONTROL_PLANE: [&str; 2] =
-    ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
 
 /// Steps of the search, as in `fauxmaster removable` by default.
 const SEARCH_STEPS: u64 = 20;
@@ -64,20 +61,21 @@ pub struct Move {
 /// If the cell is not a Kubernetes cluster.
 #[must_use]
 pub fn scale_down(cell: &Cell, policy: &Policy, seed: u64, moves_bare_pods: bool) -> ScaleDown {
-    scale_down_within(cell, policy, seed, moves_bare_pods, Budget::Steps(SEARCH_STEPS))
+    let consent = Consent { force: moves_bare_pods, ..Consent::default() };
+    scale_down_within(cell, policy, seed, consent, Budget::Steps(SEARCH_STEPS))
 }
 
 pub(crate) fn scale_down_within(
     cell: &Cell,
     policy: &Policy,
     seed: u64,
-    moves_bare_pods: bool,
+    consent: Consent,
     budget: Budget,
 ) -> ScaleDown {
-    let cell = &super::without_preemption(cell);
+    let cell = &for_draining(cell);
     let snapshot = Snapshot::recorded(cell, &Slot::all(cell), Accounting::Limits);
     let options = PackOptions::new(policy.clone(), seed).pass(seed);
-    let begin = || Drains::new(snapshot.clone(), &options, moves_bare_pods);
+    let begin = || Drains::new(snapshot.clone(), &options, consent);
     let greedy = begin().plan(&[]);
     if budget.is_zero() {
         return greedy;
@@ -100,9 +98,7 @@ pub(crate) struct Drains<'a> {
     cell: &'a Cell,
     kube: &'a Objects,
     policy: &'a Policy,
-    moves_bare_pods: bool,
-    /// Evictions that each budget still allows.
-    allowed: Vec<i64>,
+    evictions: Evictions<'a>,
     /// Rows that pods move to or are nominated for.
     receiving: BTreeSet<usize>,
 }
@@ -111,7 +107,7 @@ impl<'a> Drains<'a> {
     pub(crate) fn new(
         snapshot: Snapshot<'a>,
         options: &'a PassOptions<'a>,
-        moves_bare_pods: bool,
+        consent: Consent,
     ) -> Self {
         let cell = snapshot.cell();
         let kube = cell.kube.as_deref().expect("it is a cluster");
@@ -120,8 +116,7 @@ impl<'a> Drains<'a> {
             cell,
             kube,
             policy: &options.policy,
-            moves_bare_pods,
-            allowed: kube.budgets.iter().map(|budget| budget.allowed).collect(),
+            evictions: Evictions::none(cell, consent),
             receiving: kube
                 .live
                 .pods
@@ -177,11 +172,14 @@ impl<'a> Drains<'a> {
         let tasks = || self.cell.tasks().map(|it| it.0);
         let mut scope = Scope {
             kept: self.receiving.clone(),
-            pinned: tasks().filter(|&it| self.after_evicting(&[it]).is_err()).collect(),
+            pinned: tasks().filter(|&it| self.evictions.and(&[it]).is_err()).collect(),
             resident: tasks().filter(|&it| self.goes_with_node(it)).collect(),
             ..Scope::default()
         };
-        scope.kept.extend((0..self.cell.machines.len()).filter(|&row| self.is_control_plane(row)));
+        scope.kept.extend(
+            (0..self.session.snapshot().machine_count())
+                .filter(|&row| self.why_node_stays(row).is_some()),
+        );
         scope
     }
 
@@ -193,7 +191,7 @@ impl<'a> Drains<'a> {
             .tasks_on(row)
             .iter()
             .all(|&it| movers.contains(&it) || self.goes_with_node(it));
-        let Some(allowed) = self.after_evicting(&movers).ok().filter(|_| is_emptied) else {
+        let Some(evictions) = self.evictions.and(&movers).ok().filter(|_| is_emptied) else {
             return false;
         };
         let touched = snapshot.tasks_on(row).iter().chain(&movers);
@@ -213,7 +211,7 @@ impl<'a> Drains<'a> {
                 .is_some()
         });
         if is_done {
-            self.allowed = allowed;
+            self.evictions = evictions;
             self.receiving.extend(stage.moves.iter().map(|it| it.to.row));
         } else {
             before.keys().for_each(|&task| lift(session, task));
@@ -225,24 +223,22 @@ impl<'a> Drains<'a> {
         is_done
     }
 
-    fn is_control_plane(&self, row: usize) -> bool {
-        CONTROL_PLANE.iter().any(|role| self.kube.nodes[row].labels.contains_key(*role))
+    fn why_node_stays(&self, row: usize) -> Option<String> {
+        why_node_stays(self.kube, self.session.snapshot().slot(row).machine)
     }
 
     fn goes_with_node(&self, task: TaskId) -> bool {
-        self.kube.live.pods.get(&task).is_some_and(|it| it.is_daemon)
-            || self.cell.is_tied(task)
-            || self.session.snapshot().is_terminating(task)
+        goes_with_node(self.session.snapshot(), task)
     }
 
     fn name(&self, task: TaskId) -> String {
-        pod_name(self.cell, task).unwrap_or_else(|| self.cell.task_name(task))
+        super::shown_name(self.cell, task)
     }
 
     /// Empties a node and returns the moves, or changes nothing and says why.
     fn drain(&mut self, row: usize) -> Result<Vec<(TaskId, usize)>, String> {
-        if self.is_control_plane(row) {
-            return Err("it is part of the control plane".to_owned());
+        if let Some(reason) = self.why_node_stays(row) {
+            return Err(reason);
         }
         if self.receiving.contains(&row) {
             return Err("pods move there".to_owned());
@@ -253,10 +249,9 @@ impl<'a> Drains<'a> {
             .iter()
             .map(|&it| (it, snapshot.placement(it).map(|at| at.gpu_devices)))
             .collect();
-        let mut movers = snapshot.tasks_on(row).to_vec();
-        movers.retain(|&task| !self.goes_with_node(task));
+        let mut movers = movers(snapshot, row);
         movers.sort_by_key(|&task| std::cmp::Reverse(snapshot.charged(task)));
-        let allowed = self.after_evicting(&movers)?;
+        let evictions = self.evictions.and(&movers)?;
 
         self.session.set_open(row, false, 0);
         before.iter().for_each(|it| drop(self.session.remove(it.0)));
@@ -285,7 +280,7 @@ impl<'a> Drains<'a> {
         };
         let moves: Result<Vec<_>, String> = movers.iter().map(place).collect();
         if let Ok(moves) = &moves {
-            self.allowed = allowed;
+            self.evictions = evictions;
             self.receiving.extend(moves.iter().map(|it| it.1));
         } else {
             for task in movers {
@@ -298,41 +293,5 @@ impl<'a> Drains<'a> {
             self.session.set_open(row, true, 0);
         }
         moves
-    }
-
-    /// Returns what the budgets allow after these evictions, if the Eviction API grants them.
-    fn after_evicting(&self, tasks: &[TaskId]) -> Result<Vec<i64>, String> {
-        let mut allowed = self.allowed.clone();
-        for &task in tasks {
-            let refused = |why: &str| Err(format!("{} {why}", self.name(task)));
-            if !self.moves_bare_pods
-                && self.kube.live.pods.get(&task).is_some_and(|it| !it.has_controller)
-            {
-                return refused("has no controller that would replace it (see --force)");
-            }
-            let pod = self.kube.pod_of(task);
-            // Unlike in preemption, an empty selector covers the whole namespace.
-            let mut covering = self.kube.budgets.iter().zip(allowed.iter_mut().enumerate()).filter(
-                |(budget, _)| {
-                    budget.namespace == pod.namespace
-                        && budget.selector.as_ref().is_some_and(|it| it.matches(&pod.labels))
-                },
-            );
-            match (covering.next(), covering.next()) {
-                (None, _) => {}
-                (Some(_), Some(_)) => {
-                    return refused("has several disruption budgets, and so cannot be evicted");
-                }
-                // A pod that is not ready uses up nothing of such a budget.
-                (Some((_, (at, _))), None)
-                    if self.kube.live.budgets_evicting_unready.contains(&at)
-                        && self.kube.live.pods.get(&task).is_some_and(|it| it.is_unready) => {}
-                (Some((_, (_, ..=0))), None) => {
-                    return refused("would exceed its disruption budget");
-                }
-                (Some((_, (_, left))), None) => *left -= 1,
-            }
-        }
-        Ok(allowed)
     }
 }

@@ -14,8 +14,10 @@ use crate::cli::{json, say};
 use crate::internal::interrupt;
 use crate::kube::capacity::capacity;
 use crate::kube::config::policy_by_name;
-use crate::kube::release_of;
-use crate::kube::scale_down::scale_down_within;
+use crate::kube::eviction::count_csi_nodes_as_read;
+use crate::kube::own_scheduler;
+use crate::kube::safe_drain::{DrainArgs, SafeDrain};
+use crate::kube::scale_down::{ScaleDown, scale_down_within};
 use crate::records::{CsvFile, defuse};
 use crate::table::table_of_reasons;
 use crate::{Start, notes};
@@ -55,14 +57,11 @@ pub(super) struct FitsArgs {
 
 #[derive(Args, Debug)]
 pub(super) struct RemovableArgs {
-    /// Placement policy for the evicted pods.
+    /// Placement policy for the steered plan.
     #[arg(long, default_value = "best-fit")]
     policy: String,
-    /// Also move pods that have no controller.
-    ///
-    /// You would have to recreate such pods yourself.
-    #[arg(long)]
-    force: bool,
+    #[command(flatten)]
+    drain: DrainArgs,
     /// How long to search for a plan that frees more nodes.
     ///
     /// Give a time (10s) or a number of steps (20steps). With 0, the policy's plan is used without a search.
@@ -103,8 +102,8 @@ pub(super) fn fits(FitsArgs { pod, policy, cluster }: &FitsArgs) -> anyhow::Resu
         pod,
         ReadOptions { lenient: cluster.lenient },
     )?;
-    let own = release_of(&trace.cell).filter(|it| it.is_modelled()).unwrap_or_default();
-    let policy = cluster.policy(policy.as_ref().unwrap_or(&format!("kube-{own}")), &trace)?;
+
+    let policy = cluster.policy(policy.as_ref().unwrap_or(&own_scheduler(&trace.cell)), &trace)?;
     let found = capacity(&trace.cell, &policy, cluster.seed);
     let mut text = format!(
         "room for {} under {}, without preemption",
@@ -124,15 +123,27 @@ pub(super) fn fits(FitsArgs { pod, policy, cluster }: &FitsArgs) -> anyhow::Resu
     Ok(ExitCode::from(u8::from(found.count == 0)))
 }
 
+/// The JSON of `removable`.
+#[derive(serde::Serialize)]
+struct Removable<'a> {
+    #[serde(flatten)]
+    safe: SafeDrain,
+    #[serde(flatten)]
+    plan: &'a ScaleDown,
+}
+
 pub(super) fn removable(
-    RemovableArgs { policy, force, budget, moves, cluster }: &RemovableArgs,
+    RemovableArgs { policy, drain, budget, moves, cluster }: &RemovableArgs,
 ) -> anyhow::Result<ExitCode> {
-    let trace = traces::load(
+    let mut trace = traces::load(
         &format!("manifests:{}", cluster.manifests),
         ReadOptions { lenient: cluster.lenient },
     )?;
+    count_csi_nodes_as_read(&mut trace.doctor);
     let (placer, bar) = (cluster.policy(policy, &trace)?, interrupt::spinner("draining")?);
-    let plan = scale_down_within(&trace.cell, &placer, cluster.seed, *force, *budget);
+    let scheduler = drain.scheduler(&trace.cell, &placer)?;
+    let plan = scale_down_within(&trace.cell, &placer, cluster.seed, drain.consent, *budget);
+    let safe = SafeDrain::of(&trace.cell, &plan.removable, &scheduler, cluster.seed);
     bar.finish_and_clear();
     if let Some(mut file) = moves.as_deref().map(CsvFile::create).transpose()? {
         file.write(["pod", "from", "to", "frees"])?;
@@ -150,7 +161,8 @@ pub(super) fn removable(
         )
     });
     let mut text = format!(
-        "{} of {} could be removed, with {} by {policy}",
+        "{}\n\nThe plan, if each pod is steered to its node:\n{} of {} could be removed, with {} by {policy}",
+        safe.text(trace.cell.machines.len()),
         grouped(plan.removable.len()),
         counted(trace.cell.machines.len(), "node"),
         counted(plan.moves.len(), "move")
@@ -165,6 +177,13 @@ pub(super) fn removable(
         }));
     }
     text.extend(plan.kept.iter().map(|(node, reason)| format!("\nkeep {node}: {reason}")));
-    say(NAME, &if cluster.json { json(&plan)? } else { text + &of_pending(plan.pending_count) });
+    say(
+        NAME,
+        &if cluster.json {
+            json(&Removable { safe, plan: &plan })?
+        } else {
+            text + &of_pending(plan.pending_count)
+        },
+    );
     Ok(interrupt::exit_code(NAME).unwrap_or(ExitCode::from(u8::from(plan.removable.is_empty()))))
 }

@@ -20,6 +20,7 @@ mod invariants;
 mod kube;
 #[cfg(feature = "kube-binary")]
 mod kube_binary;
+mod kube_drains;
 mod kube_dumps;
 mod master_rules;
 mod openb;

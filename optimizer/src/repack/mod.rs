@@ -10,9 +10,11 @@
 //! unknown machines stay. A recorded state may be over-committed: its machines may be emptied too,
 //! but they only take what fits.
 //!
-//! In a Kubernetes cluster moves also obey its filters and disruption budgets.
+//! In a Kubernetes cluster moves also obey its filters, and the rules of `fauxmaster removable` about evictions.
 
 mod bound;
+#[doc(hidden)]
+pub mod cluster;
 mod milp;
 
 use std::collections::BTreeMap;
@@ -21,7 +23,7 @@ use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use cell::{JobKind, TaskId};
-use fauxmaster::internal::drain_scope;
+use fauxmaster::internal::{Consent, drain_scope, limit_moves};
 use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{PackOptions, pack, stranding};
 use optimizer_search::repack::board::Board;
@@ -107,6 +109,22 @@ pub fn start<'t>(trace: &'t Trace, options: &RepackOptions) -> anyhow::Result<Sn
 /// If the plan is wrong, which would be a bug: each plan is replayed on the state that it starts
 /// from.
 pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackReport> {
+    repack_with(trace, options, Consent::default())
+}
+
+/// Does the same, and may move the pods that the user consents to. This is unstable.
+///
+/// # Errors
+/// As in [`start`].
+#[doc(hidden)]
+pub fn repack_with(
+    trace: &Trace,
+    options: &RepackOptions,
+    consent: Consent,
+) -> anyhow::Result<RepackReport> {
+    let mut cluster = trace.cell.kube.is_some().then(|| trace.clone());
+    cluster.iter_mut().for_each(|cluster| limit_moves(&mut cluster.cell));
+    let trace = cluster.as_ref().unwrap_or(trace);
     let began = Instant::now();
     let mut scope = Scope::asked(&trace.cell, options.goal, &options.only, options.max_load)
         .map_err(anyhow::Error::msg)?;
@@ -117,7 +135,7 @@ pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackRe
     let scope = Scope {
         only: scope.only,
         headroom: scope.headroom,
-        ..drain_scope(&start, &options.pack.pass(options.pack.seed))
+        ..drain_scope(&start, &options.pack.pass(options.pack.seed), consent)
     };
     let mut report = describe(&start, options);
     let mut board = Board::new(start.clone(), options.goal, options.limit, scope.clone());
@@ -325,6 +343,15 @@ fn state(of: &Snapshot<'_>) -> StateReport {
 /// # Errors
 /// If the file cannot be written.
 pub fn save_plan(moves: &[MoveReport], path: &Path) -> anyhow::Result<()> {
+    save_json(&moves, path)
+}
+
+/// Does the same for moves in any form. This is unstable.
+///
+/// # Errors
+/// If the file cannot be written.
+#[doc(hidden)]
+pub fn save_json(moves: &impl serde::Serialize, path: &Path) -> anyhow::Result<()> {
     let failed = || format!("cannot write {}", path.display());
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or(Path::new("."));

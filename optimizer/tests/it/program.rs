@@ -301,8 +301,43 @@ fn plans_and_moves_obey_the_taints_of_a_kubernetes_cluster() {
         };
         assert_eq!(answer(&["pack"])["placed_count"], placed_count);
         assert_eq!(
-            answer(&["repack", "--start=recorded", "--max-moves=9"])["move_count"],
+            answer(&["repack", "--start=recorded", "--max-moves=9", "--force"])["move_count"],
             move_count
         );
     }
+}
+
+#[test]
+fn repack_names_its_pods_leads_with_the_safe_drain_and_keeps_a_bare_pod() {
+    let objects = |(node, has_controller): (&str, bool)| {
+        let owner = serde_json::json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "u",
+    "controller": has_controller});
+        [
+            serde_json::json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node},
+    "status": {"allocatable": {"cpu": 4, "memory": "8Gi", "pods": 9}}}),
+            serde_json::json!({"apiVersion": "v1", "kind": "Pod",
+    "metadata": {"name": format!("on-{node}"), "ownerReferences": [owner]},
+    "spec": {"nodeName": node, "containers": [{"name": "c", "resources": {"requests": {"cpu": 1}}}]}}),
+        ]
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let dump = Value::from([("a", false), ("b", true)].map(objects).concat());
+    std::fs::write(folder.path().join("dump.json"), dump.to_string()).unwrap();
+    let line =
+        ["repack", "--manifests=dump.json", "--max-moves=9", "--budget=0", "--moves=moves.csv"];
+
+    let report = json(&optimizer(folder.path(), &[&line[..], &["--json"]].concat()));
+    assert_eq!(report["safe_to_drain"], serde_json::json!(["b"]));
+    assert_eq!(report["moves"][0]["pod"], "default/on-b");
+    let moves = std::fs::read_to_string(folder.path().join("moves.csv")).unwrap();
+    assert!(
+        moves.starts_with("task,from,to,cost,gain,pod\n") && moves.ends_with(",default/on-b\n"),
+        "{moves}"
+    );
+    let text = String::from_utf8(optimizer(folder.path(), &line).stdout).unwrap();
+    assert!(
+        text.starts_with("safe to drain: 1 of 2")
+            && text.contains("keep a: default/on-a has no controller"),
+        "{text}"
+    );
 }

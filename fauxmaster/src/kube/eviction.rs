@@ -1,0 +1,233 @@
+//! Which pods of a cluster may be evicted, and which nodes may be removed. `fauxmaster removable` and `optimizer repack` share
+//! these rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::internal::JobRetries;
+use cell::kube::Objects;
+use cell::{Cell, JobId, MachineId, TaskId};
+use scheduler::Snapshot;
+use traces::{Doctor, FindingKind};
+
+const CONTROL_PLANE: [&str; 2] =
+    ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
+
+/// More volumes than any node attaches.
+const NO_ATTACH_LIMIT: i64 = 1 << 30;
+
+/// The losses that the user accepts.
+#[derive(clap::Args, Clone, Copy, Debug, Default)]
+pub struct Consent {
+    /// Also move pods that have no controller.
+    ///
+    /// You would have to recreate such pods yourself.
+    #[arg(long)]
+    pub force: bool,
+    /// Also move pods with emptyDir or hostPath volumes.
+    ///
+    /// Their replacements start without the data in those volumes.
+    #[arg(long)]
+    pub lose_local_data: bool,
+}
+
+/// Returns a cluster in which no pod preempts, and whose limits on volumes and on failed pods hold for every policy and search.
+pub(super) fn for_draining(cell: &Cell) -> Cell {
+    let mut cell = super::without_preemption(cell);
+    limit_moves(&mut cell);
+    cell
+}
+
+/// States a cluster's attach limits as extended resources, and the retries of its Jobs as limits on disruption.
+pub fn limit_moves(cell: &mut Cell) {
+    let Some(kube) = cell.kube.as_deref_mut() else { return };
+    count_attached_volumes(kube);
+
+    let mut jobs_of: BTreeMap<&JobRetries, BTreeSet<JobId>> = BTreeMap::new();
+    for (task, pod) in &kube.live.pods {
+        if let Some(retries) = &pod.eviction.job {
+            jobs_of.entry(retries).or_default().insert(task.job);
+        }
+    }
+    // Pods of one Job that ask for different things are several jobs of the cell, which share its retries.
+    for (retries, jobs) in jobs_of {
+        let share = retries.left / u32::try_from(jobs.len()).unwrap_or(u32::MAX);
+        for job in jobs {
+            let limit = &mut cell.jobs[job.index()].max_disrupted;
+            *limit = Some(limit.map_or(share, |limit| limit.min(share)));
+        }
+    }
+}
+
+fn count_attached_volumes(kube: &mut Objects) {
+    let resource = |driver: &str| format!("attachable-volumes-csi-{driver}");
+    let live = &mut kube.live;
+    let mut drivers = BTreeSet::new();
+    let mut new_specs = BTreeMap::new();
+    for pod in live.pods.values_mut().filter(|pod| !pod.eviction.attached.is_empty()) {
+        let attached = &pod.eviction.attached;
+        drivers.extend(attached.keys().cloned());
+        pod.spec = *new_specs.entry((pod.spec, attached.clone())).or_insert_with(|| {
+            let mut spec = live.specs[pod.spec].clone();
+            for pod in std::iter::once(&mut spec.pod).chain(spec.desired.as_deref_mut()) {
+                pod.overhead
+                    .scalar
+                    .extend(attached.iter().map(|(driver, count)| (resource(driver), *count)));
+            }
+            live.specs.push(spec);
+            live.specs.len() - 1
+        });
+    }
+    for node in &mut kube.nodes {
+        for driver in &drivers {
+            let limit =
+                live.drained_nodes.get(&node.name).and_then(|node| node.attach_limits.get(driver));
+            node.allocatable
+                .scalar
+                .insert(resource(driver), limit.copied().unwrap_or(NO_ATTACH_LIMIT));
+        }
+    }
+}
+
+/// Takes `CSINode` off the list of unread kinds, for the commands that apply attach limits.
+pub fn count_csi_nodes_as_read(doctor: &mut Doctor) {
+    let count = doctor.unread_kinds.remove("CSINode").unwrap_or(0);
+    doctor.findings.retain_mut(|finding| {
+        if finding.kind == FindingKind::UnreadKind {
+            finding.count = finding.count.saturating_sub(count);
+        }
+        finding.count > 0
+    });
+}
+
+/// Says why a node has to stay, whatever runs on it.
+pub(super) fn why_node_stays(kube: &Objects, machine: MachineId) -> Option<String> {
+    let node = &kube.nodes[machine.index()];
+    if CONTROL_PLANE.iter().any(|role| node.labels.contains_key(*role)) {
+        return Some("it is part of the control plane".to_owned());
+    }
+    Some(format!(
+        "it has the annotation {}",
+        kube.live.drained_nodes.get(&node.name)?.protection.as_ref()?
+    ))
+}
+
+/// Whether a pod needs no other node when its own is removed.
+pub(super) fn goes_with_node(snapshot: &Snapshot<'_>, task: TaskId) -> bool {
+    let cell = snapshot.cell();
+    cell.kube.as_ref().and_then(|kube| kube.live.pods.get(&task)).is_some_and(|pod| pod.is_daemon)
+        || cell.is_tied(task)
+        || snapshot.is_terminating(task)
+}
+
+/// Returns the pods that a drain of a node has to place elsewhere.
+#[must_use]
+pub fn movers(snapshot: &Snapshot<'_>, row: usize) -> Vec<TaskId> {
+    snapshot.tasks_on(row).iter().copied().filter(|&task| !goes_with_node(snapshot, task)).collect()
+}
+
+/// Lists the nodes that have to stay whether or not their pods would fit elsewhere, each with the reason.
+#[must_use]
+pub fn kept_nodes(snapshot: &Snapshot<'_>, consent: Consent) -> Vec<(String, String)> {
+    let cell = snapshot.cell();
+    let Some(kube) = &cell.kube else { return Vec::new() };
+    let evictions = Evictions::none(cell, consent);
+    let kept = (0..snapshot.machine_count()).filter_map(|row| {
+        let machine = snapshot.slot(row).machine;
+        let reason = why_node_stays(kube, machine)
+            .or_else(|| evictions.and(&movers(snapshot, row)).err())?;
+        Some((cell.machine(machine).name.clone(), reason))
+    });
+    kept.collect()
+}
+
+/// The evictions of a plan so far.
+#[derive(Clone)]
+pub(super) struct Evictions<'a> {
+    cell: &'a Cell,
+    kube: &'a Objects,
+    consent: Consent,
+    /// Evictions that each disruption budget still allows.
+    allowed: Vec<i64>,
+    /// The evicted pods of each job that counts them as failures.
+    failures: BTreeMap<JobId, u32>,
+}
+
+impl<'a> Evictions<'a> {
+    pub(super) fn none(cell: &'a Cell, consent: Consent) -> Self {
+        let kube = cell.kube.as_deref().expect("it is a cluster");
+        Self {
+            cell,
+            kube,
+            consent,
+            allowed: kube.budgets.iter().map(|budget| budget.allowed).collect(),
+            failures: BTreeMap::new(),
+        }
+    }
+
+    /// Returns these evictions and some more, or why one of those is refused.
+    pub(super) fn and(&self, tasks: &[TaskId]) -> Result<Self, String> {
+        let mut all = self.clone();
+        for &task in tasks {
+            all.check_pod(task)
+                .and_then(|()| all.charge_budget(task))
+                .map_err(|why| format!("{} {why}", super::shown_name(self.cell, task)))?;
+        }
+        Ok(all)
+    }
+
+    fn check_pod(&mut self, task: TaskId) -> Result<(), String> {
+        // A replica that has no pod yet has no name either.
+        let Some(pod) = self.kube.live.pods.get(&task).filter(|pod| !pod.name.is_empty()) else {
+            return Ok(());
+        };
+        if let Some(obstacle) = &pod.eviction.obstacle {
+            return Err(obstacle.clone());
+        }
+        if !pod.has_controller && !self.consent.force {
+            return Err("has no controller that would replace it (see --force)".to_owned());
+        }
+        if let Some(volume) =
+            pod.eviction.local_data.as_ref().filter(|_| !self.consent.lose_local_data)
+        {
+            return Err(format!(
+                "would lose the data in its volume {volume} (see --lose-local-data)"
+            ));
+        }
+        if let Some(job) = &pod.eviction.job {
+            let failures = self.failures.entry(task.job).or_default();
+            *failures += 1;
+            if *failures > self.cell.job(task.job).max_disrupted.unwrap_or(job.left) {
+                return Err(format!(
+                    "belongs to {}, which would exceed its backoffLimit and fail",
+                    job.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the rules of the Eviction API.
+    fn charge_budget(&mut self, task: TaskId) -> Result<(), String> {
+        let (pod, live) = (self.kube.pod_of(task), &self.kube.live);
+        // Unlike in preemption, an empty selector covers the whole namespace.
+        let mut covering = self.kube.budgets.iter().enumerate().filter(|(_, budget)| {
+            budget.namespace == pod.namespace
+                && budget.selector.as_ref().is_some_and(|selector| selector.matches(&pod.labels))
+        });
+        let Some((position, _)) = covering.next() else { return Ok(()) };
+        if covering.next().is_some() {
+            return Err("has several disruption budgets, and so cannot be evicted".to_owned());
+        }
+        // A pod that is not ready uses up nothing of such a budget.
+        if live.budgets_evicting_unready.contains(&position)
+            && live.pods.get(&task).is_some_and(|pod| pod.is_unready)
+        {
+            return Ok(());
+        }
+        if self.allowed[position] <= 0 {
+            return Err("would exceed its disruption budget".to_owned());
+        }
+        self.allowed[position] -= 1;
+        Ok(())
+    }
+}

@@ -1,0 +1,285 @@
+//! Which nodes of a plan a plain `kubectl drain` can free, when kube-scheduler places the replacements.
+//!
+//! A trial cordons the nodes, evicts their pods, and lets the model of the cluster's scheduler place the replacements in some
+//! order. If a replacement stays pending, its node is given up and the trials begin again. That is evidence and no proof: an
+//! order that fails may be too rare to be drawn.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cell::{Cell, TaskId};
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+use scheduler::{Accounting, Policy, Session, Slot, Snapshot};
+use serde::Serialize;
+use terminal::{counted, grouped};
+
+use super::config::policy_by_name;
+use super::eviction::{Consent, for_draining, movers};
+use super::{own_scheduler, shown_name};
+use crate::PackOptions;
+use crate::internal::interrupt::is_interrupted;
+use crate::workload::{Purpose, generator};
+
+/// The trials of one set of nodes place about so many pods, within these bounds on their number. Our own choices.
+const PLACEMENT_COUNT: usize = 30_000;
+const TRIAL_COUNT_MIN: usize = 20;
+const TRIAL_COUNT_MAX: usize = 500;
+
+/// The options of commands that plan drains.
+#[derive(clap::Args, Clone, Debug)]
+pub struct DrainArgs {
+    /// The scheduler that the Kubernetes cluster really runs.
+    ///
+    /// Drains are tried under this policy, such as kube-1.34:FILE for your own configuration. The default is --policy if that
+    /// is a model of kube-scheduler, and otherwise the default profile of the cluster's version.
+    #[arg(long, value_name = "POLICY")]
+    cluster_scheduler: Option<String>,
+    /// The losses that the user accepts.
+    #[command(flatten)]
+    pub consent: Consent,
+}
+
+impl DrainArgs {
+    /// Returns the policy that places the replacements of a plan by `planner`.
+    ///
+    /// # Errors
+    /// If the option names no policy.
+    pub fn scheduler(&self, cell: &Cell, planner: &Policy) -> anyhow::Result<Policy> {
+        match &self.cluster_scheduler {
+            Some(name) => policy_by_name(name),
+            None if planner.release().is_some() && !super::real::is_named(planner.name()) => {
+                Ok(planner.clone())
+            }
+            None => policy_by_name(&own_scheduler(cell)),
+        }
+    }
+}
+
+/// The part of a plan that holds without steering.
+#[derive(Clone, Debug, Serialize)]
+pub struct SafeDrain {
+    /// The nodes, in the order of their drains.
+    safe_to_drain: Vec<String>,
+    drain_commands: Vec<String>,
+    /// The policy under which the drain was tried.
+    cluster_scheduler: String,
+    /// The number of orders in which all replacements found a node.
+    trial_count: usize,
+    /// The plan's other nodes.
+    needs_steering: Vec<SteeredNode>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct SteeredNode {
+    node: String,
+    /// A pod whose replacement stayed pending in a trial with this node; `None` if the trials were interrupted.
+    stranded_pod: Option<String>,
+}
+
+impl SafeDrain {
+    /// Finds the nodes among the `planned` ones whose drain held in every trial. The plan has checked that their pods may be evicted.
+    #[must_use]
+    pub fn of(cell: &Cell, planned: &[String], scheduler: &Policy, seed: u64) -> Self {
+        let cell = &for_draining(cell);
+        let start = Snapshot::recorded(cell, &Slot::all(cell), Accounting::Limits);
+        let row_of: BTreeMap<&String, usize> =
+            cell.machines.iter().map(|machine| &machine.name).zip(0..).collect();
+        let planned: Vec<usize> = planned.iter().map(|name| row_of[name]).collect();
+        let options = PackOptions::new(scheduler.clone(), seed).pass(seed);
+        let mut trials = Trials {
+            session: Session::new(start.clone(), &options),
+            start: &start,
+            random: generator(seed, Purpose::Arrivals, 0),
+        };
+        let given_up = trials.nodes_to_give_up(&planned);
+        let (safe, steered): (Vec<usize>, Vec<usize>) =
+            planned.iter().partition(|row| !given_up.contains_key(row) && !is_interrupted());
+
+        let name = |&row: &usize| cell.machines[row].name.clone();
+        let describe = |row| SteeredNode {
+            node: name(row),
+            stranded_pod: given_up.get(row).map(|&task| shown_name(cell, task)),
+        };
+        Self {
+            safe_to_drain: safe.iter().map(name).collect(),
+            drain_commands: commands(&start, &safe),
+            cluster_scheduler: scheduler.name().to_owned(),
+            trial_count: trials.count_for(&safe),
+            needs_steering: steered.iter().map(describe).collect(),
+        }
+    }
+
+    /// Describes the drain for a cluster of `node_count` nodes.
+    #[must_use]
+    pub fn text(&self, node_count: usize) -> String {
+        let mut text = format!(
+            "safe to drain: {} of {}",
+            grouped(self.safe_to_drain.len()),
+            counted(node_count, "node")
+        );
+        if self.trial_count > 0 {
+            text += &format!(
+                "; {} placed every evicted pod in all {} trials",
+                self.cluster_scheduler, self.trial_count
+            );
+        }
+        text.extend(self.drain_commands.iter().flat_map(|command| ["\n    ", command]));
+        if !self.needs_steering.is_empty() {
+            text += &format!(
+                "\n{} could go only if pods were steered as in the plan below",
+                counted(self.needs_steering.len(), "more node")
+            );
+        }
+        for SteeredNode { node, stranded_pod } in &self.needs_steering {
+            text += &match stranded_pod {
+                Some(pod) => format!(
+                    "\n    {node}: {} may leave the replacement of {pod} pending",
+                    self.cluster_scheduler
+                ),
+                None => format!("\n    {node}: its trials were interrupted"),
+            };
+        }
+        text
+    }
+}
+
+/// Returns the shell commands for a drain. All nodes are cordoned first, so that no pod moves twice.
+fn commands(start: &Snapshot<'_>, rows: &[usize]) -> Vec<String> {
+    let cell = start.cell();
+    let command = |words: &str, rows: &[usize]| {
+        let names = Vec::from_iter(rows.iter().map(|&row| cell.machines[row].name.as_str()));
+        let end_of_options =
+            if names.iter().any(|name| name.starts_with('-')) { " --" } else { "" };
+        format!(
+            "kubectl {words}{end_of_options} {}",
+            shlex::try_join(names).expect("names have no control characters")
+        )
+    };
+    let drain = |&row: &usize| {
+        let pods = start
+            .tasks_on(row)
+            .iter()
+            .filter(|&&task| !cell.is_tied(task))
+            .filter_map(|task| cell.kube.as_ref()?.live.pods.get(task));
+        let pods = Vec::from_iter(pods.filter(|pod| !pod.is_daemon));
+        let mut words = "drain --ignore-daemonsets".to_owned();
+        words.extend(
+            pods.iter().any(|pod| pod.eviction.has_empty_dir).then_some(" --delete-emptydir-data"),
+        );
+        words.extend(pods.iter().any(|pod| !pod.has_controller).then_some(" --force"));
+        command(&words, &[row])
+    };
+    (!rows.is_empty())
+        .then(|| command("cordon", rows))
+        .into_iter()
+        .chain(rows.iter().map(drain))
+        .collect()
+}
+
+struct Trials<'a> {
+    /// Between trials, this is in the state `start`.
+    session: Session<'a, 'a>,
+    start: &'a Snapshot<'a>,
+    random: ChaCha8Rng,
+}
+
+impl Trials<'_> {
+    /// Returns the rows without which the drain holds, each with a pod that was stranded.
+    fn nodes_to_give_up(&mut self, planned: &[usize]) -> BTreeMap<usize, TaskId> {
+        let mut given_up = BTreeMap::new();
+        let without = |given_up: &BTreeMap<usize, TaskId>| {
+            Vec::from_iter(planned.iter().copied().filter(|row| !given_up.contains_key(row)))
+        };
+        while let Some(stranded) = self.first_failure(&without(&given_up)) {
+            // Each node that stays also makes room for the pods of others, so only a part of them is given up at once.
+            let mut homes = BTreeSet::new();
+            let mut blamed =
+                Vec::from_iter(stranded.into_iter().filter(|&task| homes.insert(self.home(task))));
+            blamed.truncate(blamed.len().div_ceil(4));
+            given_up.extend(blamed.into_iter().map(|task| (self.home(task), task)));
+        }
+
+        given_up
+    }
+
+    fn home(&self, task: TaskId) -> usize {
+        self.start.placement(task).expect("only running pods are evicted").row
+    }
+
+    fn count_for(&self, rows: &[usize]) -> usize {
+        let pod_count = rows.iter().map(|&row| movers(self.start, row).len()).sum();
+        PLACEMENT_COUNT
+            .checked_div(pod_count)
+            .map_or(0, |count| count.clamp(TRIAL_COUNT_MIN, TRIAL_COUNT_MAX))
+    }
+
+    /// Tries to drain some nodes in many orders, and returns the stranded pods of the first trial that has any.
+    fn first_failure(&mut self, rows: &[usize]) -> Option<Vec<TaskId>> {
+        rows.iter().for_each(|&row| self.session.set_open(row, false, 0));
+        let numbers = (0..self.count_for(rows)).take_while(|_| !is_interrupted());
+        let failure =
+            numbers.map(|number| self.trial(rows, number)).find(|stranded| !stranded.is_empty());
+        rows.iter().for_each(|&row| self.session.set_open(row, true, 0));
+        failure
+    }
+
+    /// Drains cordoned nodes once, undoes that, and returns the pods whose replacements found no node.
+    fn trial(&mut self, rows: &[usize], number: usize) -> Vec<TaskId> {
+        let mut waves = Vec::from_iter(rows.iter().map(|&row| movers(self.start, row)));
+        let all = waves.concat();
+        // A slow controller may create a replacement while the next node is drained already.
+        if number % 4 == 3 {
+            waves = waves.chunks(2).map(<[_]>::concat).collect();
+        }
+        let mut pending = Vec::new();
+        for mut wave in waves {
+            wave.shuffle(&mut self.random);
+            // Large pods fit worst when they come last. The first trials sort by CPU and by memory.
+            if let resource @ (0 | 1) = number {
+                wave.sort_by_cached_key(|&task| self.start.charged(task)[resource]);
+            }
+            // For affinity and spread, it matters whether the node's other pods have gone when a replacement is placed.
+            if number.is_multiple_of(3) {
+                wave.iter().for_each(|&task| self.lift(task));
+            }
+            self.place_all(&mut wave);
+            pending.extend(wave);
+        }
+
+        all.iter().for_each(|&task| self.lift(task));
+        for task in all {
+            let home = self.start.placement(task).expect("only running pods are evicted");
+            self.session.put(task, home.row, Some(home.gpu_devices), 0);
+        }
+        pending
+    }
+
+    /// Replaces pods in their order, and leaves those that find no node. kube-scheduler tries them again after each change.
+    fn place_all(&mut self, pending: &mut Vec<TaskId>) {
+        let mut count_before = usize::MAX;
+        while pending.len() < count_before {
+            count_before = pending.len();
+            pending.retain(|&task| !self.replace(task));
+        }
+    }
+
+    fn replace(&mut self, task: TaskId) -> bool {
+        self.lift(task);
+
+        // A pod that tolerates the cordon may come back to a drained node.
+        let chosen = self
+            .session
+            .plan(&[task])
+            .pop()
+            .filter(|chosen| !self.session.snapshot().is_closed(chosen.row));
+        chosen
+            .map(|chosen| self.session.put(task, chosen.row, Some(chosen.gpu_devices), 0))
+            .is_some()
+    }
+
+    fn lift(&mut self, task: TaskId) {
+        if self.session.snapshot().placement(task).is_some() {
+            self.session.remove(task);
+        }
+    }
+}
