@@ -48,8 +48,10 @@ examples)
 test)
     python -m pytest --quiet -rfEs --no-fold-skipped --durations 5 | tee "$cache/python-tests.log"
     sed -nE 's/^SKIPPED (.*) - Skipped: (.*)/\2\tpython \1/p' "$cache/python-tests.log" >>"${SKIPPED_TESTS:-/dev/null}"
-    # The fixture `shared` gives this reason only if the whole folder is missing, as in a public clone.
-    if [[ ${CI:-false} == true ]] && grep '^SKIPPED' "$cache/python-tests.log" | grep -vF 'needs data in ../shared'; then
+    # The fixture `shared` gives its reason only if the whole folder is missing, as in a public clone.
+    # The set-up script does not install micromamba.
+    if [[ ${CI:-false} == true ]] && grep '^SKIPPED' "$cache/python-tests.log" |
+        grep -vF -e 'needs data in ../shared' -e 'needs micromamba'; then
         echo "with CI=true no test is skipped" >&2
         exit 1
     fi

@@ -8,7 +8,7 @@
 #        scripts/setup.sh lint        like optimizer, with rustfmt and clippy
 #        scripts/setup.sh docs        also mdBook, in a cache
 #        scripts/setup.sh test        like optimizer, with the programs that tests run, such as runc and Slurm,
-#                                     and kube-scheduler and a virtual machine with cgroup v2, in a
+#                                     and Kubernetes and a virtual machine with cgroup v2, in a
 #                                     cache (scripts/guest.sh). It lists all this first, and on a terminal it
 #                                     asks before it changes the system.
 #        scripts/setup.sh test --list only prints that list
@@ -107,6 +107,8 @@ look_for_test_programs() {
 }
 cache=${XDG_CACHE_HOME:-${HOME:-}/.cache}/cell-manager
 has_kube_scheduler() { [[ -n ${KUBE_SCHEDULER:-} || -x $cache/kube-scheduler-1.34 ]]; }
+control_plane=$cache/kubernetes-1.34
+has_control_plane() { [[ -x $control_plane/kubectl ]]; }
 has_mdbook() { [[ -x $cache/bin/mdbook ]] || command -v mdbook >/dev/null; }
 
 # Prints all that `make test-all` is about to install, and where.
@@ -125,6 +127,7 @@ list_for_tests() {
     scripts/guest.sh --ready </dev/null || echo "    QEMU and a Linux kernel, unpacked from Debian's packages"
     if command -v micromamba >/dev/null; then
         has_kube_scheduler || echo "    kube-scheduler 1.34, from conda-forge"
+        has_control_plane || echo "    etcd, kubectl and the rest of a Kubernetes 1.34 control plane, from conda-forge"
         has_mdbook || echo "    mdBook 0.5, from conda-forge"
     fi
 }
@@ -159,16 +162,28 @@ if [[ ${1:-} == test ]]; then
         echo "set-up: skipping the tests under cgroup v2: no virtual machine (scripts/guest.sh)" >&2
 fi
 
-# Keeps the program $2 of conda-forge's package $1 as $3: a whole package may take a gigabyte.
+# Keeps the program $2 of conda-forge's package $1 as $3, and so on for further pairs: a whole package may take a gigabyte.
 install_from_conda_forge() (
     command -v micromamba >/dev/null && mkdir -p "$(dirname "$3")" && work=$(mktemp -d "$3.XXXXXX") || exit
     trap 'rm -rf "$work"' EXIT
     CONDA_PKGS_DIRS=$work/packages micromamba create --quiet --yes --no-deps --prefix "$work/env" --override-channels \
-        --channel conda-forge "$1" </dev/null >/dev/null && mv "$work/env/bin/$2" "$3"
+        --channel conda-forge "$1" </dev/null >/dev/null || exit
+    while (($# >= 3)); do
+        mv "$work/env/bin/$2" "$3" || exit
+        shift 2
+    done
 )
 if [[ ${1:-} == test ]] && ! has_kube_scheduler; then
     install_from_conda_forge kubernetes-server=1.34 kube-scheduler "$cache/kube-scheduler-1.34" ||
         echo "set-up: skipping the tests of the real kube-scheduler: install micromamba, or name one in KUBE_SCHEDULER" >&2
+fi
+if [[ ${1:-} == test ]] && ! has_control_plane; then
+    # kubectl comes last, so that it stands for all.
+    install_from_conda_forge kubernetes-server=1.34 kube-apiserver "$control_plane/kube-apiserver" \
+        kube-controller-manager "$control_plane/kube-controller-manager" kube-scheduler "$control_plane/kube-scheduler" &&
+        install_from_conda_forge etcd etcd "$control_plane/etcd" &&
+        install_from_conda_forge kubernetes-client=1.34 kubectl "$control_plane/kubectl" ||
+        echo "set-up: skipping the tests on a Kubernetes control plane: install micromamba" >&2
 fi
 if [[ ${1:-} =~ ^(docs|test)$ ]] && ! has_mdbook && ! install_from_conda_forge mdbook=0.5 mdbook "$cache/bin/mdbook"; then
     if [[ $1 == docs ]]; then
