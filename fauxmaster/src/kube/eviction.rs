@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::JobRetries;
 use cell::kube::Objects;
-use cell::{Cell, JobId, MachineId, TaskId};
+use cell::{Cell, JobId, TaskId};
 use scheduler::Snapshot;
 use traces::{Doctor, FindingKind};
 
 const CONTROL_PLANE: [&str; 2] =
     ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
+
+const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
 /// More volumes than any node attaches.
 const NO_ATTACH_LIMIT: i64 = 1 << 30;
@@ -99,11 +101,25 @@ pub fn count_csi_nodes_as_read(doctor: &mut Doctor) {
     });
 }
 
-/// Says why a node has to stay, whatever runs on it.
-pub(super) fn why_node_stays(kube: &Objects, machine: MachineId) -> Option<String> {
-    let node = &kube.nodes[machine.index()];
+/// Says why a node has to stay, whether or not its [`movers`] can move.
+pub(super) fn why_node_stays(snapshot: &Snapshot<'_>, row: usize) -> Option<String> {
+    let kube = snapshot.cell().kube.as_deref()?;
+    let node = &kube.nodes[snapshot.slot(row).machine.index()];
     if CONTROL_PLANE.iter().any(|role| node.labels.contains_key(*role)) {
         return Some("it is part of the control plane".to_owned());
+    }
+    let tasks = || snapshot.tasks_on(row).iter().copied();
+    if node.taints.iter().any(|taint| taint.key == UNREACHABLE)
+        && tasks().any(|task| snapshot.is_terminating(task) || !goes_with_node(snapshot, task))
+    {
+        return Some("it is unreachable, so a drain would wait for its pods forever".to_owned());
+    }
+    for task in tasks().filter(|&task| goes_with_node(snapshot, task)) {
+        if let Some(obstacle) =
+            kube.live.pods.get(&task).and_then(|pod| pod.eviction.obstacle.as_ref())
+        {
+            return Some(format!("{} {obstacle}", super::shown_name(snapshot.cell(), task)));
+        }
     }
     Some(format!(
         "it has the annotation {}",
@@ -129,11 +145,13 @@ pub fn movers(snapshot: &Snapshot<'_>, row: usize) -> Vec<TaskId> {
 #[must_use]
 pub fn kept_nodes(snapshot: &Snapshot<'_>, consent: Consent) -> Vec<(String, String)> {
     let cell = snapshot.cell();
-    let Some(kube) = &cell.kube else { return Vec::new() };
+    if cell.kube.is_none() {
+        return Vec::new();
+    }
     let evictions = Evictions::none(cell, consent);
     let kept = (0..snapshot.machine_count()).filter_map(|row| {
         let machine = snapshot.slot(row).machine;
-        let reason = why_node_stays(kube, machine)
+        let reason = why_node_stays(snapshot, row)
             .or_else(|| evictions.and(&movers(snapshot, row)).err())?;
         Some((cell.machine(machine).name.clone(), reason))
     });
@@ -198,7 +216,7 @@ impl<'a> Evictions<'a> {
             *failures += 1;
             if *failures > self.cell.job(task.job).max_disrupted.unwrap_or(job.left) {
                 return Err(format!(
-                    "belongs to {}, which would exceed its backoffLimit and fail",
+                    "belongs to {}, which might exceed its backoffLimit and fail",
                     job.name
                 ));
             }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{Cell, TaskId};
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
+use scheduler::internal::{Coupling, PodFilters};
 use scheduler::{Accounting, Policy, Session, Slot, Snapshot};
 use serde::Serialize;
 use terminal::{counted, grouped};
@@ -18,7 +19,7 @@ use super::eviction::{Consent, for_draining, movers};
 use super::{own_scheduler, shown_name};
 use crate::PackOptions;
 use crate::internal::interrupt::is_interrupted;
-use crate::workload::{Purpose, generator};
+use crate::workload::{Purpose, generator, waiting};
 
 /// The trials of one set of nodes place about so many pods, within these bounds on their number. Our own choices.
 const PLACEMENT_COUNT: usize = 30_000;
@@ -74,6 +75,8 @@ struct SteeredNode {
     node: String,
     /// A pod whose replacement stayed pending in a trial with this node; `None` if the trials were interrupted.
     stranded_pod: Option<String>,
+    /// Whether that pod is pending in the dump, so that the plan has no room for it either.
+    was_pending: bool,
 }
 
 impl SafeDrain {
@@ -86,9 +89,21 @@ impl SafeDrain {
             cell.machines.iter().map(|machine| &machine.name).zip(0..).collect();
         let planned: Vec<usize> = planned.iter().map(|name| row_of[name]).collect();
         let options = PackOptions::new(scheduler.clone(), seed).pass(seed);
+        // Pending pods that fit now will soon run, and then need a node like all others.
+        let mut session = Session::new(start.clone(), &options);
+        let mut blocked = waiting(&start);
+        for placed in session.plan(&blocked) {
+            session.put(placed.task, placed.row, Some(placed.gpu_devices), 0);
+        }
+        let settled = session.snapshot().clone();
+        blocked.retain(|&task| {
+            settled.placement(task).is_none()
+                && PodFilters(&settled, task).coupling() != Coupling::None
+        });
         let mut trials = Trials {
-            session: Session::new(start.clone(), &options),
-            start: &start,
+            session,
+            start: settled,
+            blocked,
             random: generator(seed, Purpose::Arrivals, 0),
         };
         let given_up = trials.nodes_to_give_up(&planned);
@@ -99,6 +114,7 @@ impl SafeDrain {
         let describe = |row| SteeredNode {
             node: name(row),
             stranded_pod: given_up.get(row).map(|&task| shown_name(cell, task)),
+            was_pending: given_up.get(row).is_some_and(|&task| start.placement(task).is_none()),
         };
         Self {
             safe_to_drain: safe.iter().map(name).collect(),
@@ -130,8 +146,11 @@ impl SafeDrain {
                 counted(self.needs_steering.len(), "more node")
             );
         }
-        for SteeredNode { node, stranded_pod } in &self.needs_steering {
+        for SteeredNode { node, stranded_pod, was_pending } in &self.needs_steering {
             text += &match stranded_pod {
+                Some(pod) if *was_pending => format!(
+                    "\n    {node}: the pending pod {pod} may need it, which the plan ignores"
+                ),
                 Some(pod) => format!(
                     "\n    {node}: {} may leave the replacement of {pod} pending",
                     self.cluster_scheduler
@@ -179,7 +198,9 @@ fn commands(start: &Snapshot<'_>, rows: &[usize]) -> Vec<String> {
 struct Trials<'a> {
     /// Between trials, this is in the state `start`.
     session: Session<'a, 'a>,
-    start: &'a Snapshot<'a>,
+    start: Snapshot<'a>,
+    /// Pending pods that fit nowhere now, but for which the eviction of another pod may change that.
+    blocked: Vec<TaskId>,
     random: ChaCha8Rng,
 }
 
@@ -207,7 +228,7 @@ impl Trials<'_> {
     }
 
     fn count_for(&self, rows: &[usize]) -> usize {
-        let pod_count = rows.iter().map(|&row| movers(self.start, row).len()).sum();
+        let pod_count = rows.iter().map(|&row| movers(&self.start, row).len()).sum();
         PLACEMENT_COUNT
             .checked_div(pod_count)
             .map_or(0, |count| count.clamp(TRIAL_COUNT_MIN, TRIAL_COUNT_MAX))
@@ -225,13 +246,13 @@ impl Trials<'_> {
 
     /// Drains cordoned nodes once, undoes that, and returns the pods whose replacements found no node.
     fn trial(&mut self, rows: &[usize], number: usize) -> Vec<TaskId> {
-        let mut waves = Vec::from_iter(rows.iter().map(|&row| movers(self.start, row)));
+        let mut waves = Vec::from_iter(rows.iter().map(|&row| movers(&self.start, row)));
         let all = waves.concat();
         // A slow controller may create a replacement while the next node is drained already.
         if number % 4 == 3 {
             waves = waves.chunks(2).map(<[_]>::concat).collect();
         }
-        let mut pending = Vec::new();
+        let (mut pending, mut intruders) = (Vec::new(), Vec::new());
         for mut wave in waves {
             wave.shuffle(&mut self.random);
             // Large pods fit worst when they come last. The first trials sort by CPU and by memory.
@@ -241,17 +262,36 @@ impl Trials<'_> {
             // For affinity and spread, it matters whether the node's other pods have gone when a replacement is placed.
             if number.is_multiple_of(3) {
                 wave.iter().for_each(|&task| self.lift(task));
+                intruders.extend(self.place_unblocked());
             }
             self.place_all(&mut wave);
             pending.extend(wave);
         }
 
-        all.iter().for_each(|&task| self.lift(task));
+        all.iter().chain(&intruders).for_each(|&task| self.lift(task));
         for task in all {
             let home = self.start.placement(task).expect("only running pods are evicted");
             self.session.put(task, home.row, Some(home.gpu_devices), 0);
         }
         pending
+    }
+
+    /// Lets blocked pods take the room that they now find, and returns those that did.
+    fn place_unblocked(&mut self) -> Vec<TaskId> {
+        let mut placed = Vec::new();
+        let mut refused_jobs = BTreeSet::new();
+        for task in self.blocked.clone() {
+            if refused_jobs.contains(&task.job) || self.session.snapshot().placement(task).is_some()
+            {
+                continue;
+            }
+            if self.replace(task) {
+                placed.push(task);
+            } else {
+                refused_jobs.insert(task.job);
+            }
+        }
+        placed
     }
 
     /// Replaces pods in their order, and leaves those that find no node. kube-scheduler tries them again after each change.

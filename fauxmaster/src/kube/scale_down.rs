@@ -7,7 +7,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::kube::Objects;
 use cell::{Cell, TaskId};
 use optimizer_search::budget::Budget;
 use optimizer_search::repack::{self, Goal, Limit, Scope, Stage};
@@ -96,7 +95,7 @@ pub(crate) fn scale_down_within(
 pub(crate) struct Drains<'a> {
     session: Session<'a, 'a>,
     cell: &'a Cell,
-    kube: &'a Objects,
+
     policy: &'a Policy,
     evictions: Evictions<'a>,
     /// Rows that pods move to or are nominated for.
@@ -114,7 +113,6 @@ impl<'a> Drains<'a> {
         Self {
             session: Session::new(snapshot, options),
             cell,
-            kube,
             policy: &options.policy,
             evictions: Evictions::none(cell, consent),
             receiving: kube
@@ -224,7 +222,7 @@ impl<'a> Drains<'a> {
     }
 
     fn why_node_stays(&self, row: usize) -> Option<String> {
-        why_node_stays(self.kube, self.session.snapshot().slot(row).machine)
+        why_node_stays(self.session.snapshot(), row)
     }
 
     fn goes_with_node(&self, task: TaskId) -> bool {

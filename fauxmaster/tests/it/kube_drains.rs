@@ -118,8 +118,8 @@ fn a_job_is_evicted_only_as_often_as_it_survives() {
     let fails = json!({"action": "FailJob", "onExitCodes": {"operator": "NotIn", "values": [1]}});
     for (patch, words) in [
         (json!({"spec": {"backoffLimit": 2}}), DRAINED),
-        (json!({"spec": {"backoffLimit": 1}}), "would exceed its backoffLimit"),
-        (json!({"status": {"failed": 5}}), "would exceed its backoffLimit"),
+        (json!({"spec": {"backoffLimit": 1}}), "might exceed its backoffLimit"),
+        (json!({"status": {"failed": 5}}), "might exceed its backoffLimit"),
         (json!({"status": {"succeeded": 1}}), "creates no more pods"),
         (json!({"spec": {"activeDeadlineSeconds": 60}}), "activeDeadlineSeconds"),
         (
@@ -175,7 +175,7 @@ fn a_drain_is_safe_only_if_the_clusters_scheduler_finds_room_in_every_order() {
     assert_eq!([&spreading["removable"], &spreading["safe_to_drain"]], [&json!(["a"]), &json!([])]);
     assert_eq!(
         spreading["needs_steering"],
-        json!([{"node": "a", "stranded_pod": "default/large"}])
+        json!([{"node": "a", "stranded_pod": "default/large", "was_pending": false}])
     );
 
     let packing = advice(&objects, &["--cluster-scheduler", "best-fit"]);
@@ -210,4 +210,75 @@ fn the_drains_that_failed_on_a_real_cluster_are_not_advised() {
             "{case}: {advice}"
         );
     }
+}
+
+/// Returns the rule to stay off the nodes, or out of the zones, of an app's pods.
+fn apart_from(app: &str, topology_key: &str) -> Value {
+    let term = json!({"topologyKey": topology_key, "labelSelector": {"matchLabels": {"app": app}}});
+    json!({"spec": {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}})
+}
+
+#[test]
+fn a_pod_of_a_stateful_set_moves_only_if_an_equal_one_is_created_at_once() {
+    let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "app"},
+    "spec": {"replicas": 2, "template": {"spec": pod_spec(1)}}});
+    let is_safe = |of_set: &Value, of_pods: &Value| {
+        let member = |name, node| {
+            patched(patched(pod(name, node, 1), &owned_by("apps/v1", "StatefulSet")), of_pods)
+        };
+        let objects = [
+            node("a", 4),
+            protected_node("b", 4),
+            patched(set.clone(), of_set),
+            member("app-0", "b"),
+            member("app-1", "a"),
+        ];
+        advice(&objects, &[])["safe_to_drain"] == json!(["a"])
+    };
+    let plain = json!({});
+    let unready = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}});
+    assert!(is_safe(&plain, &plain) && !is_safe(&plain, &unready));
+    assert!(is_safe(&json!({"spec": {"podManagementPolicy": "Parallel"}}), &unready));
+    assert!(!is_safe(&plain, &json!({"metadata": {"deletionTimestamp": "2025-01-01T00:00:00Z"}})));
+    assert!(!is_safe(
+        &plain,
+        &json!({"spec": {"tolerations": [{"key": "pool", "operator": "Exists"}]}})
+    ));
+    let with_rule = json!({"spec": {"template": apart_from("new", "zone")}});
+    assert!(
+        is_safe(&with_rule, &apart_from("new", "zone"))
+            && !is_safe(&with_rule, &apart_from("old", "zone"))
+    );
+}
+
+#[test]
+fn pending_pods_compete_with_the_replacements() {
+    let labelled =
+        |object| patched(object, &json!({"metadata": {"labels": {"zone": "one", "app": "web"}}}));
+    let running = [node("a", 4), protected_node("b", 4), pod("web", "a", 3)].map(labelled);
+    for (pending, safe) in [
+        (pod("too-large", "", 5), json!(["a"])),
+        (pod("fits", "", 3), json!([])),
+        (patched(pod("blocked", "", 3), &apart_from("web", "zone")), json!([])),
+    ] {
+        assert_eq!(advice(&[&running[..], &[pending]].concat(), &[])["safe_to_drain"], safe);
+    }
+}
+
+#[test]
+fn a_node_stays_if_it_is_unreachable_or_its_daemon_is_protected() {
+    let daemon = |mark| patched(owned_by("apps/v1", "DaemonSet"), &mark);
+    assert_verdict(
+        &daemon(annotated("karpenter.sh/do-not-disrupt", "true")),
+        &[],
+        "do-not-disrupt",
+    );
+    assert_verdict(&daemon(annotated(SAFE_TO_EVICT, "false")), &[], DRAINED);
+
+    let taint = json!({"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"});
+    let lost = patched(node("a", 4), &json!({"spec": {"taints": [taint]}}));
+    assert_eq!(
+        advice(&[lost, protected_node("b", 4), pod("one", "a", 1)], &[])["removable"],
+        json!([])
+    );
 }

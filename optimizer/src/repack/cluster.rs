@@ -33,19 +33,23 @@ fn pods_of(cell: &Cell, moves: &[MoveReport]) -> Vec<Option<String>> {
     moves.iter().map(|step| by_task.get(&step.task).cloned()).collect()
 }
 
-/// Returns the nodes that the moves leave without pods, in that order.
-fn emptied(start: &Snapshot<'_>, moves: &[MoveReport]) -> Vec<String> {
+/// Returns the `asked` nodes that stay empty, and then the nodes that the moves empty, in that order.
+fn emptied(start: &Snapshot<'_>, moves: &[MoveReport], asked: &[String]) -> Vec<String> {
     let nodes = start.cell().machines.iter().enumerate();
     let mut pod_counts: BTreeMap<&str, usize> =
         nodes.map(|(row, node)| (node.name.as_str(), movers(start, row).len())).collect();
     moves.iter().for_each(|step| _ = pod_counts.remove(step.to.as_str()));
+    let unused = pod_counts
+        .iter()
+        .filter(|(name, count)| **count == 0 && asked.iter().any(|asked| asked == *name));
+    let unused = Vec::from_iter(unused.map(|(name, _)| (*name).to_owned()));
     let empties = |step: &&MoveReport| {
         pod_counts.get_mut(step.from.as_str()).is_some_and(|count| {
             *count -= 1;
             *count == 0
         })
     };
-    moves.iter().filter(empties).map(|step| step.from.clone()).collect()
+    unused.into_iter().chain(moves.iter().filter(empties).map(|step| step.from.clone())).collect()
 }
 
 impl<'a> ClusterAdvice<'a> {
@@ -62,16 +66,14 @@ impl<'a> ClusterAdvice<'a> {
     ) -> anyhow::Result<Self> {
         let (cell, start) = (&trace.cell, start(trace, options)?);
 
+        let kept = kept_nodes(&start, consent);
         let drain =
             (options.goal == Goal::Machines && options.start == Start::Recorded).then(|| {
-                SafeDrain::of(cell, &emptied(&start, &report.moves), scheduler, options.pack.seed)
+                let mut nodes = emptied(&start, &report.moves, &options.only);
+                nodes.retain(|node| kept.iter().all(|(name, _)| name != node));
+                SafeDrain::of(cell, &nodes, scheduler, options.pack.seed)
             });
-        Ok(Self {
-            report,
-            pods: pods_of(cell, &report.moves),
-            drain,
-            kept: kept_nodes(&start, consent),
-        })
+        Ok(Self { report, pods: pods_of(cell, &report.moves), drain, kept })
     }
 
     /// Returns the moves as JSON, each with its pod.

@@ -340,4 +340,11 @@ fn repack_names_its_pods_leads_with_the_safe_drain_and_keeps_a_bare_pod() {
             && text.contains("keep a: default/on-a has no controller"),
         "{text}"
     );
+
+    let protected = dump
+        .to_string()
+        .replace(r#""name":"b""#, r#""name":"b","labels":{"node-role.kubernetes.io/master":""}"#);
+    std::fs::write(folder.path().join("dump.json"), protected).unwrap();
+    let report = json(&optimizer(folder.path(), &[&line[..], &["--json", "--empty=b"]].concat()));
+    assert_eq!(report["safe_to_drain"], serde_json::json!([]));
 }

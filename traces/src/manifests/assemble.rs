@@ -109,6 +109,7 @@ pub(super) fn assemble(
         facts: LabelFacts::of(&kube.nodes),
         dump: &dump,
         owners: &owners,
+        first_unready: eviction::first_unready_ordinals(&dump),
         machine_ids,
         cell,
         kube,
@@ -172,6 +173,8 @@ pub(super) fn assemble(
 struct Assembly<'d, 'e> {
     dump: &'d Dump,
     owners: &'d Owners<'d>,
+    /// For each StatefulSet that creates its pods in order, the ordinal at which it waits.
+    first_unready: BTreeMap<&'d Identity, u32>,
     facts: LabelFacts,
     machine_ids: BTreeMap<String, MachineId>,
     cell: Cell,

@@ -32,6 +32,8 @@ const EVICTED_EXIT_CODES: [i32; 2] = [137, 143];
 pub(super) struct Marks {
     /// The annotation that forbids the eviction.
     pub(super) protection: Option<String>,
+    /// Whether that is Karpenter's, which also holds for the pod of a DaemonSet.
+    pub(super) protects_node: bool,
     /// Whether its owner vouches for the eviction.
     pub(super) is_safe_to_evict: bool,
     pub(super) local_data: Option<String>,
@@ -55,9 +57,10 @@ impl Marks {
                     .get(SAFE_VOLUMES)
                     .is_some_and(|list| list.split(',').any(|listed| listed == name))
         };
+        let of_karpenter = protection(annotations, &POD_PROTECTIONS, "false");
         Self {
-            protection: protection(annotations, &POD_PROTECTIONS, "false")
-                .or_else(|| protection(annotations, &[SAFE_TO_EVICT], "true")),
+            protects_node: of_karpenter.is_some(),
+            protection: of_karpenter.or_else(|| protection(annotations, &[SAFE_TO_EVICT], "true")),
             is_safe_to_evict,
             local_data: volumes()
                 .filter(is_local)
@@ -117,6 +120,8 @@ pub(super) fn driver(volume: &core::PersistentVolume) -> Option<String> {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Tolerance {
     Unlimited,
+    /// It replaces a pod only while all pods with lower ordinals are ready.
+    InOrder,
     /// It fails after so many more evictions.
     Retries(u32),
     /// It may fail because of this field.
@@ -157,6 +162,10 @@ impl Tolerance {
             .min()
             .unwrap_or(BACKOFF_LIMIT);
         let failed = status.and_then(|status| status.failed).unwrap_or(0);
-        Self::Retries(limit.saturating_sub(failed).max(0).unsigned_abs())
+        let uncounted = status
+            .and_then(|status| status.uncounted_terminated_pods.as_ref()?.failed.as_ref())
+            .map_or(0, Vec::len);
+        let left = limit.saturating_sub(failed).max(0).unsigned_abs();
+        Self::Retries(left.saturating_sub(u32::try_from(uncounted).unwrap_or(u32::MAX)))
     }
 }

@@ -61,8 +61,10 @@ pub(super) fn stateful_set(reading: &Reading<'_>) -> Result<Controller, Fault> {
         .map_err(|_| Fault::of("spec.ordinals.start", format!("{first} is negative")))?;
     let shape = Shape::Ordinals { first, count: count("replicas", spec.replicas)? };
     let claims = spec.volume_claim_templates.as_ref().map_or(0, Vec::len);
+    let is_parallel = spec.pod_management_policy.as_deref() == Some("Parallel");
     let mut set = Controller {
         shape,
+        tolerance: if is_parallel { Tolerance::Unlimited } else { Tolerance::InOrder },
         selector: Some(selector(&spec.selector, &spec.template)?),
         ..replicated(reading, &of.metadata, None, &spec.template)?
     };

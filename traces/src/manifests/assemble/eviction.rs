@@ -3,14 +3,39 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::{Eviction, JobRetries};
-use cell::kube::{Pod, UnsatisfiableAction};
+use cell::kube::{Affinity, Pod, Selector, SpreadConstraint, UnsatisfiableAction};
 
 use super::Assembly;
 use crate::error::quoted;
-use crate::manifests::dump::{Controller, LivePod, Shape};
+use crate::manifests::dump::{Controller, Dump, Identity, LivePod, Shape};
 use crate::manifests::eviction::Tolerance;
 use crate::manifests::kind::Kind;
 use crate::manifests::volume;
+
+/// Returns for each StatefulSet that creates its pods in order the first ordinal without a ready pod, if there is one.
+pub(super) fn first_unready_ordinals(dump: &Dump) -> BTreeMap<&Identity, u32> {
+    let ready = dump.pods.iter().filter(|pod| {
+        pod.node.is_some() && pod.is_ready != Some(false) && !pod.is_terminating && !pod.is_finished
+    });
+    let ready: BTreeSet<&Identity> = ready.map(|pod| &pod.origin.identity).collect();
+    let first_unready = dump.controllers.iter().filter_map(|set| {
+        let (Tolerance::InOrder, Shape::Ordinals { first, count }) = (set.tolerance, set.shape)
+        else {
+            return None;
+        };
+        let set = &set.origin.identity;
+        let pod = |ordinal| Identity {
+            kind: Kind::Pod,
+            namespace: set.namespace.clone(),
+            name: format!("{}-{ordinal}", set.name),
+        };
+        Some((
+            set,
+            (first..first.saturating_add(count)).find(|&ordinal| !ready.contains(&pod(ordinal)))?,
+        ))
+    });
+    first_unready.collect()
+}
 
 impl Assembly<'_, '_> {
     /// Describes the eviction of a pod, which `holds` these requests and rules.
@@ -27,16 +52,31 @@ impl Assembly<'_, '_> {
         {
             *attached.entry(driver.clone()).or_default() += 1;
         }
-        let obstacle =
-            (live.marks.protection.as_ref().map(|mark| format!("has the annotation {mark}")))
+        let protection =
+            live.marks.protection.as_ref().map(|mark| format!("has the annotation {mark}"));
+        let is_of =
+            |kind| live.origin.controller.as_ref().is_some_and(|(owner, _)| owner.kind == kind);
+        let obstacle = if live.is_terminating {
+            // Other controllers have created the replacement already.
+            is_of(Kind::StatefulSet)
+                .then(|| "is being deleted, and its replacement has no node yet".to_owned())
+        } else if live.is_mirror
+            || is_of(Kind::DaemonSet)
+            || maker.is_some_and(|maker| maker.shape == Shape::EachNode)
+        {
+            protection.filter(|_| live.marks.protects_node)
+        } else {
+            protection
                 .or_else(|| of_controller(live, maker))
+                .or_else(|| self.of_order(live, maker?))
                 .or_else(|| self.unmodelled(live, !attached.is_empty()))
-                .or_else(|| self.of_replacement(holds, maker?));
+                .or_else(|| self.of_replacement(holds, maker?))
+        };
         let job = maker.and_then(|maker| match maker.tolerance {
             Tolerance::Retries(left) => {
                 Some(JobRetries { name: maker.origin.identity.path(), left })
             }
-            Tolerance::Unlimited | Tolerance::Fails(_) => None,
+            Tolerance::Unlimited | Tolerance::InOrder | Tolerance::Fails(_) => None,
         });
         Eviction {
             obstacle,
@@ -47,6 +87,13 @@ impl Assembly<'_, '_> {
         }
     }
 
+    fn of_order(&self, live: &LivePod, maker: &Controller) -> Option<String> {
+        let waited_for = *self.first_unready.get(&maker.origin.identity)?;
+        let (set, ordinal) = live.origin.identity.name.rsplit_once('-')?;
+        (ordinal.parse::<u32>().ok()? > waited_for)
+            .then(|| format!("would not be replaced until {set}-{waited_for} is ready"))
+    }
+
     /// Names what decides where a replacement can run, but is not known.
     fn unmodelled(&self, live: &LivePod, attaches_volumes: bool) -> Option<String> {
         let template = &live.template;
@@ -54,6 +101,8 @@ impl Assembly<'_, '_> {
             "claims a device, which is not modelled".to_owned()
         } else if let Some(scheduler) = &template.other_scheduler {
             format!("is placed by the scheduler {}, which is not modelled", quoted(scheduler))
+        } else if template.volume_claims.len() < template.pod.volume_count as usize {
+            "names a disk without a claim, which is not modelled".to_owned()
         } else if volume::bound(self.dump, template, 0).len() < template.pod.volume_count as usize {
             "has a volume that is not bound in the dump (add pv,pvc to the dump)".to_owned()
         } else if attaches_volumes && self.dump.attach_limits.is_empty() {
@@ -87,7 +136,16 @@ impl Assembly<'_, '_> {
         {
             return Some(format!("would be replaced by a pod that requests more {resource}"));
         }
-        (maker.template.is_gated
+        // The templates of these rarely change, so a further toleration of the pod was added at admission, and will be again.
+        let keeps_tolerations =
+            matches!(maker.origin.identity.kind, Kind::ReplicaSet | Kind::Deployment | Kind::Job)
+                || present.tolerations.iter().all(|toleration| {
+                    new.tolerations.contains(toleration)
+                        || toleration.key.starts_with("node.kubernetes.io/")
+                        || held.scalar.contains_key(&toleration.key)
+                });
+        (!keeps_tolerations
+            || maker.template.is_gated
             || maker.template.claim_count > 0
             || has_further_rules(&new, present))
         .then(|| "would be replaced by a pod with other scheduling rules".to_owned())
@@ -120,25 +178,42 @@ fn of_controller(live: &LivePod, maker: Option<&Controller>) -> Option<String> {
     Some(format!("belongs to {}, which {problem}", owner.path()))
 }
 
-/// Whether a template has hard rules that a pod lacks. Selectors are not compared, because the API server adds to those of pods.
+/// Whether a pod's selector can stem from a template's. The API server adds the labels that `matchLabelKeys` names.
+fn stems_from(of_pod: Option<&Selector>, of_template: Option<&Selector>) -> bool {
+    of_template.is_none_or(|new| {
+        of_pod.is_some_and(|old| new.0.iter().all(|requirement| old.0.contains(requirement)))
+    })
+}
+
+/// Whether a template has hard rules that a pod lacks, or other values for its labels.
 fn has_further_rules(template: &Pod, pod: &Pod) -> bool {
-    let topology_keys = |of: &Pod| -> [BTreeSet<String>; 3] {
-        let [near, apart] = [&of.affinity, &of.anti_affinity]
-            .map(|rules| rules.required.iter().map(|term| term.topology_key.clone()).collect());
-        let spread = of
-            .spread
-            .iter()
-            .filter(|rule| rule.when_unsatisfiable == UnsatisfiableAction::DoNotSchedule);
-        [near, apart, spread.map(|rule| rule.topology_key.clone()).collect()]
+    let has_terms = |old: &Affinity, new: &Affinity| {
+        new.required.iter().all(|new| {
+            old.required.iter().any(|old| {
+                (&old.topology_key, &old.namespaces, &old.namespace_selector)
+                    == (&new.topology_key, &new.namespaces, &new.namespace_selector)
+                    && stems_from(old.selector.as_ref(), new.selector.as_ref())
+            })
+        })
+    };
+    let has_spread = |new: &SpreadConstraint| {
+        new.when_unsatisfiable != UnsatisfiableAction::DoNotSchedule
+            || pod.spread.iter().any(|old| {
+                *new == SpreadConstraint { selector: new.selector.clone(), ..old.clone() }
+                    && stems_from(old.selector.as_ref(), new.selector.as_ref())
+            })
     };
     let has_port =
         |port| pod.containers.iter().any(|container| container.host_ports.contains(port));
     template.node_selector.iter().any(|(key, value)| pod.node_selector.get(key) != Some(value))
         || template.node_affinity.required.is_some()
             && template.node_affinity.required != pod.node_affinity.required
-        || topology_keys(template)
+        || !has_terms(&pod.affinity, &template.affinity)
+        || !has_terms(&pod.anti_affinity, &template.anti_affinity)
+        || !template.spread.iter().all(has_spread)
+        || template
+            .labels
             .iter()
-            .zip(topology_keys(pod))
-            .any(|(new, old)| !new.is_subset(&old))
+            .any(|(key, new)| pod.labels.get(key).is_some_and(|old| old != new))
         || !template.containers.iter().flat_map(|container| &container.host_ports).all(has_port)
 }
