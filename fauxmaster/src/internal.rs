@@ -11,9 +11,8 @@ use crate::compact::{self, CompactError, CompactOptions, CompactRules};
 pub use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed, shortened};
 pub use crate::focus::{AGAINST_RECORD, ASKED_FOR, Focus, Measure};
 use crate::kube::config::policy_by_name;
-pub use crate::kube::eviction::{
-    Consent, count_csi_nodes_as_read, kept_nodes, limit_moves, movers,
-};
+pub use crate::kube::eviction::{Consent, kept_nodes, movers};
+pub use crate::kube::move_limits::{count_csi_nodes_as_read, limit_moves};
 pub use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::Drains;
 pub use crate::measure::names::{custom_quantity, is_replay_metric, title};

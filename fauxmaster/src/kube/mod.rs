@@ -12,6 +12,7 @@ pub mod check;
 pub mod config;
 pub mod decisions;
 pub(crate) mod eviction;
+pub(crate) mod move_limits;
 pub mod real;
 pub(crate) mod safe_drain;
 pub mod scale_down;

@@ -15,7 +15,8 @@ use serde::Serialize;
 use terminal::{counted, grouped};
 
 use super::config::policy_by_name;
-use super::eviction::{Consent, for_draining, movers};
+use super::eviction::{Consent, movers};
+use super::move_limits::for_draining;
 use super::{own_scheduler, shown_name};
 use crate::PackOptions;
 use crate::internal::interrupt::is_interrupted;

@@ -14,7 +14,8 @@ use scheduler::{Accounting, PassOptions, Policy, Session, Slot, Snapshot, Step};
 use serde::Serialize;
 
 use super::capacity::ruled_out;
-use super::eviction::{Consent, Evictions, for_draining, goes_with_node, movers, why_node_stays};
+use super::eviction::{Consent, Evictions, goes_with_node, movers, why_node_stays};
+use super::move_limits::for_draining;
 use crate::internal::interrupt;
 use crate::{PackOptions, workload};
 

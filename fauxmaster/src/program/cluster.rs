@@ -14,7 +14,7 @@ use crate::cli::{json, say};
 use crate::internal::interrupt;
 use crate::kube::capacity::capacity;
 use crate::kube::config::policy_by_name;
-use crate::kube::eviction::count_csi_nodes_as_read;
+use crate::kube::move_limits::count_csi_nodes_as_read;
 use crate::kube::own_scheduler;
 use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::{ScaleDown, scale_down_within};
