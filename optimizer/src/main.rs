@@ -712,7 +712,7 @@ fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
     if !args.trace.quiet {
         fauxmaster::notes::tell(NAME, &trace, &[], fauxmaster::Start::Empty);
     }
-    let scheduler = args.drain.scheduler(&trace.cell, &options.pack.policy)?;
+    let scheduler = args.drain.scheduler.policy(&trace.cell, &options.pack.policy)?;
     let consent = args.drain.consent;
     let search = || watched("repacking", None, |_| repack::repack_with(&trace, &options, consent));
     check_writable(args.moves.as_deref())?;

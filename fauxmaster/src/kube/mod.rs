@@ -17,6 +17,7 @@ pub mod real;
 pub(crate) mod safe_drain;
 pub mod scale_down;
 mod scaling;
+pub(crate) mod trial;
 
 use cell::kube::PreemptionPolicy;
 use cell::{Cell, JobId, TaskId};

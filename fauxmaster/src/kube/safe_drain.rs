@@ -14,47 +14,31 @@ use scheduler::{Accounting, Policy, Session, Slot, Snapshot};
 use serde::Serialize;
 use terminal::{counted, grouped};
 
-use super::config::policy_by_name;
 use super::eviction::{Consent, movers};
 use super::move_limits::for_draining;
-use super::{own_scheduler, shown_name};
+use super::shown_name;
+use super::trial::{ClusterSchedulerArgs, lift, place_all, replace, trial_count};
 use crate::PackOptions;
 use crate::internal::interrupt::is_interrupted;
 use crate::workload::{Purpose, generator, waiting};
 
-/// The trials of one set of nodes place about so many pods, within these bounds on their number. Our own choices.
-const PLACEMENT_COUNT: usize = 30_000;
-const TRIAL_COUNT_MIN: usize = 20;
-const TRIAL_COUNT_MAX: usize = 500;
+/// A failure in a random order shows that the drain is close to the limit, where each further failure takes many trials to
+/// find. The first such failures therefore cost one more node for every so many planned ones. Our own choices.
+const MARGIN_COUNT_MAX: usize = 3;
+const NODES_PER_MARGIN_NODE: usize = 100;
+
+/// The first trials sort the replacements, by CPU and by memory.
+const SORTED_TRIAL_COUNT: usize = 2;
 
 /// The options of commands that plan drains.
 #[derive(clap::Args, Clone, Debug)]
 pub struct DrainArgs {
-    /// The scheduler that the Kubernetes cluster really runs.
-    ///
-    /// Drains are tried under this policy, such as kube-1.34:FILE for your own configuration. The default is --policy if that
-    /// is a model of kube-scheduler, and otherwise the default profile of the cluster's version.
-    #[arg(long, value_name = "POLICY")]
-    cluster_scheduler: Option<String>,
+    /// The policy of the trials.
+    #[command(flatten)]
+    pub scheduler: ClusterSchedulerArgs,
     /// The losses that the user accepts.
     #[command(flatten)]
     pub consent: Consent,
-}
-
-impl DrainArgs {
-    /// Returns the policy that places the replacements of a plan by `planner`.
-    ///
-    /// # Errors
-    /// If the option names no policy.
-    pub fn scheduler(&self, cell: &Cell, planner: &Policy) -> anyhow::Result<Policy> {
-        match &self.cluster_scheduler {
-            Some(name) => policy_by_name(name),
-            None if planner.release().is_some() && !super::real::is_named(planner.name()) => {
-                Ok(planner.clone())
-            }
-            None => policy_by_name(&own_scheduler(cell)),
-        }
-    }
 }
 
 /// The part of a plan that holds without steering.
@@ -141,23 +125,27 @@ impl SafeDrain {
             );
         }
         text.extend(self.drain_commands.iter().flat_map(|command| ["\n    ", command]));
-        if !self.needs_steering.is_empty() {
-            text += &format!(
-                "\n{} could go only if pods were steered as in the plan below",
-                counted(self.needs_steering.len(), "more node")
-            );
-        }
-        for SteeredNode { node, stranded_pod, was_pending } in &self.needs_steering {
-            text += &match stranded_pod {
-                Some(pod) if *was_pending => format!(
-                    "\n    {node}: the pending pod {pod} may need it, which the plan ignores"
-                ),
-                Some(pod) => format!(
-                    "\n    {node}: {} may leave the replacement of {pod} pending",
-                    self.cluster_scheduler
-                ),
-                None => format!("\n    {node}: its trials were interrupted"),
-            };
+        let (for_pending, steered): (Vec<_>, Vec<_>) =
+            self.needs_steering.iter().partition(|node| node.was_pending);
+        for (nodes, heading) in [
+            (steered, "could go only if pods were steered as in the plan below"),
+            (for_pending, "in the plan below may be needed by pending pods"),
+        ] {
+            if !nodes.is_empty() {
+                text += &format!("\n{} {heading}", counted(nodes.len(), "more node"));
+            }
+            for SteeredNode { node, stranded_pod, was_pending } in nodes {
+                text += &match stranded_pod {
+                    Some(pod) if *was_pending => {
+                        format!("\n    {node}: the pending pod {pod} may need it")
+                    }
+                    Some(pod) => format!(
+                        "\n    {node}: {} may leave the replacement of {pod} pending",
+                        self.cluster_scheduler
+                    ),
+                    None => format!("\n    {node}: its trials were interrupted"),
+                };
+            }
         }
         text
     }
@@ -196,6 +184,12 @@ fn commands(start: &Snapshot<'_>, rows: &[usize]) -> Vec<String> {
         .collect()
 }
 
+struct Failure {
+    /// The number of the trial, from 0.
+    number: usize,
+    stranded: Vec<TaskId>,
+}
+
 struct Trials<'a> {
     /// Between trials, this is in the state `start`.
     session: Session<'a, 'a>,
@@ -212,13 +206,19 @@ impl Trials<'_> {
         let without = |given_up: &BTreeMap<usize, TaskId>| {
             Vec::from_iter(planned.iter().copied().filter(|row| !given_up.contains_key(row)))
         };
-        while let Some(stranded) = self.first_failure(&without(&given_up)) {
+        let (margin, mut margin_count) = (planned.len() / NODES_PER_MARGIN_NODE, 0);
+        while let Some(Failure { number, stranded }) = self.first_failure(&without(&given_up)) {
             // Each node that stays also makes room for the pods of others, so only a part of them is given up at once.
             let mut homes = BTreeSet::new();
             let mut blamed =
                 Vec::from_iter(stranded.into_iter().filter(|&task| homes.insert(self.home(task))));
-            blamed.truncate(blamed.len().div_ceil(4));
-            given_up.extend(blamed.into_iter().map(|task| (self.home(task), task)));
+            blamed.truncate(blamed.len().div_ceil(4).max(1 + margin));
+            given_up.extend(blamed.iter().map(|&task| (self.home(task), task)));
+            if number >= SORTED_TRIAL_COUNT && margin_count < MARGIN_COUNT_MAX {
+                margin_count += 1;
+                let last_rows = without(&given_up).into_iter().rev().take(margin);
+                given_up.extend(last_rows.map(|row| (row, blamed[0])));
+            }
         }
 
         given_up
@@ -229,18 +229,16 @@ impl Trials<'_> {
     }
 
     fn count_for(&self, rows: &[usize]) -> usize {
-        let pod_count = rows.iter().map(|&row| movers(&self.start, row).len()).sum();
-        PLACEMENT_COUNT
-            .checked_div(pod_count)
-            .map_or(0, |count| count.clamp(TRIAL_COUNT_MIN, TRIAL_COUNT_MAX))
+        trial_count(rows.iter().map(|&row| movers(&self.start, row).len()).sum())
     }
 
-    /// Tries to drain some nodes in many orders, and returns the stranded pods of the first trial that has any.
-    fn first_failure(&mut self, rows: &[usize]) -> Option<Vec<TaskId>> {
+    /// Tries to drain some nodes in many orders, and returns the first trial that strands pods.
+    fn first_failure(&mut self, rows: &[usize]) -> Option<Failure> {
         rows.iter().for_each(|&row| self.session.set_open(row, false, 0));
         let numbers = (0..self.count_for(rows)).take_while(|_| !is_interrupted());
-        let failure =
-            numbers.map(|number| self.trial(rows, number)).find(|stranded| !stranded.is_empty());
+        let failure = numbers
+            .map(|number| Failure { number, stranded: self.trial(rows, number) })
+            .find(|trial| !trial.stranded.is_empty());
         rows.iter().for_each(|&row| self.session.set_open(row, true, 0));
         failure
     }
@@ -256,20 +254,20 @@ impl Trials<'_> {
         let (mut pending, mut intruders) = (Vec::new(), Vec::new());
         for mut wave in waves {
             wave.shuffle(&mut self.random);
-            // Large pods fit worst when they come last. The first trials sort by CPU and by memory.
-            if let resource @ (0 | 1) = number {
-                wave.sort_by_cached_key(|&task| self.start.charged(task)[resource]);
+            // Large pods fit worst when they come last.
+            if number < SORTED_TRIAL_COUNT {
+                wave.sort_by_cached_key(|&task| self.start.charged(task)[number]);
             }
             // For affinity and spread, it matters whether the node's other pods have gone when a replacement is placed.
             if number.is_multiple_of(3) {
-                wave.iter().for_each(|&task| self.lift(task));
+                wave.iter().for_each(|&task| lift(&mut self.session, task));
                 intruders.extend(self.place_unblocked());
             }
-            self.place_all(&mut wave);
+            place_all(&mut self.session, &mut wave);
             pending.extend(wave);
         }
 
-        all.iter().chain(&intruders).for_each(|&task| self.lift(task));
+        all.iter().chain(&intruders).for_each(|&task| lift(&mut self.session, task));
         for task in all {
             let home = self.start.placement(task).expect("only running pods are evicted");
             self.session.put(task, home.row, Some(home.gpu_devices), 0);
@@ -286,41 +284,12 @@ impl Trials<'_> {
             {
                 continue;
             }
-            if self.replace(task) {
+            if replace(&mut self.session, task) {
                 placed.push(task);
             } else {
                 refused_jobs.insert(task.job);
             }
         }
         placed
-    }
-
-    /// Replaces pods in their order, and leaves those that find no node. kube-scheduler tries them again after each change.
-    fn place_all(&mut self, pending: &mut Vec<TaskId>) {
-        let mut count_before = usize::MAX;
-        while pending.len() < count_before {
-            count_before = pending.len();
-            pending.retain(|&task| !self.replace(task));
-        }
-    }
-
-    fn replace(&mut self, task: TaskId) -> bool {
-        self.lift(task);
-
-        // A pod that tolerates the cordon may come back to a drained node.
-        let chosen = self
-            .session
-            .plan(&[task])
-            .pop()
-            .filter(|chosen| !self.session.snapshot().is_closed(chosen.row));
-        chosen
-            .map(|chosen| self.session.put(task, chosen.row, Some(chosen.gpu_devices), 0))
-            .is_some()
-    }
-
-    fn lift(&mut self, task: TaskId) {
-        if self.session.snapshot().placement(task).is_some() {
-            self.session.remove(task);
-        }
     }
 }
