@@ -14,7 +14,7 @@ use crate::input::{self, InputFile, InputHash};
 use crate::jobs::gigabytes::{self, Request};
 use crate::jobs::machines;
 use crate::jobs::offer::add_spare;
-use crate::manifests::offered;
+use crate::manifests::offered::{OfferedNode, Offering};
 use crate::mapped::TableOptions;
 use crate::reading::MachineForm;
 
@@ -46,6 +46,12 @@ pub struct Listed {
     pub count: u64,
     /// How many can be had.
     pub most: Option<u64>,
+    /// The type as its column names it, which a label `type` does not change.
+    pub(crate) type_name: String,
+    /// The column `labels`.
+    pub(crate) labels: Attributes,
+    /// The most pods on a Kubernetes node of it.
+    pub(crate) pods: Option<i64>,
 }
 
 impl Listed {
@@ -110,41 +116,40 @@ impl Catalogue {
     /// Returns the price of an hour of a cell's machines, if each has its own or is of a listed type.
     #[must_use]
     pub fn price_of(&self, cell: &Cell) -> Option<f64> {
-        let price = |machine: &Machine| {
-            let name = machine
-                .attributes
-                .get(INSTANCE_TYPE)
-                .map_or(machine.machine_type(), String::as_str);
-            machine.terms().price.or_else(|| {
-                self.types
-                    .iter()
-                    .find(|it| it.machine.machine_type() == name)?
-                    .machine
-                    .terms()
-                    .price
-            })
-        };
-        cell.machines.iter().map(price).sum()
+        cell.machines.iter().map(|machine| self.price_of_machine(machine)).sum()
     }
 
-    /// Replaces a cell's machines by one of each type, and in a Kubernetes cluster of each zone. Returns the position of each
-    /// one's type, and the milli-cores, bytes and pods that each has set aside for DaemonSets.
+    pub(crate) fn price_of_machine(&self, machine: &Machine) -> Option<f64> {
+        let name =
+            machine.attributes.get(INSTANCE_TYPE).map_or(machine.machine_type(), String::as_str);
+        machine.terms().price.or_else(|| self.find(name)?.machine.terms().price)
+    }
+
+    /// Returns the first row of a type.
+    pub(crate) fn find(&self, name: &str) -> Option<&Listed> {
+        self.types
+            .iter()
+            .find(|listed| listed.type_name == name || listed.machine.machine_type() == name)
+    }
+
+    /// Replaces a cell's machines by one of each type, and in a Kubernetes cluster of each pool and zone. Returns the position of
+    /// each one's type, and the most milli-cores, bytes and pods that one has set aside for DaemonSets.
     pub fn furnish(&self, cell: &mut Cell) -> (Vec<usize>, [u64; 3]) {
-        let types = self.types.iter().enumerate().filter(|it| it.1.most != Some(0));
-        let Some(mut kube) = cell.kube.as_deref().cloned() else {
+        let Some(offering) = Offering::of(self, cell) else {
+            let types = self.types.iter().enumerate().filter(|it| it.1.most != Some(0));
             set_machines(cell, types.clone().map(|it| it.1.machine.clone()).collect());
             return (types.map(|it| it.0).collect(), [0; 3]);
         };
-        let daemons = offered::take_daemons(cell, &kube);
-        let all = types.flat_map(|(at, it)| {
-            offered::nodes(&it.machine, &kube.nodes, daemons).into_iter().map(move |it| (at, it))
-        });
-        let (type_of, (nodes, machines)) = all.unzip();
-        kube.nodes = nodes;
-        kube.live.pods.values_mut().for_each(|it| it.nominated = None);
-        cell.kube = Some(kube.into());
-        set_machines(cell, machines);
-        (type_of, daemons)
+        offering.furnish_for_packing(cell);
+        for (machine, offer) in cell.machines.iter_mut().zip(&offering.nodes) {
+            for (key, value) in &self.types[offer.of_type].machine.attributes {
+                machine.attributes.entry(key.clone()).or_insert_with(|| value.clone());
+            }
+        }
+        (
+            offering.nodes.iter().map(|offer| offer.of_type).collect(),
+            OfferedNode::most_for_daemons(&offering.nodes),
+        )
     }
 
     /// Adds every machine that can be had. Returns the rows that are [left bare](History::bare_rows).
@@ -201,7 +206,7 @@ impl Catalogue {
 }
 
 /// Gives a cell other machines, on none of which a task runs.
-fn set_machines(cell: &mut Cell, machines: Vec<Machine>) {
+pub(crate) fn set_machines(cell: &mut Cell, machines: Vec<Machine>) {
     cell.machines = machines.into();
     for task in cell.jobs.iter_mut().flat_map(|it| it.tasks.iter_mut()) {
         (task.only_on, task.avoid) = Default::default();

@@ -13,6 +13,8 @@ pub struct Eviction {
     pub local_data: Option<String>,
     /// Whether `kubectl drain` needs `--delete-emptydir-data`.
     pub has_empty_dir: bool,
+    /// Whether the pod has a resource claim, so that nobody knows which other nodes could run it.
+    pub claims_device: bool,
     /// The Job that would count the eviction as a failure.
     pub job: Option<JobRetries>,
     /// The number of the pod's volumes for each CSI driver.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::eviction::{DrainedNode, Eviction};
-use super::{NodeTerm, Objects, Pod, Requirement};
+use super::{Amounts, NodeTerm, Objects, Pod, Requirement};
 use crate::id::{JobId, MachineId, TaskId};
 
 /// The state of a cluster at the time of its dump.
@@ -25,6 +25,14 @@ pub struct Live {
     #[doc(hidden)]
     #[serde(default)]
     pub drained_nodes: BTreeMap<String, DrainedNode>,
+    /// By name, `status.capacity` of the nodes that state it. This is unstable.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub node_capacities: BTreeMap<String, Amounts>,
+    /// For each `DaemonSet/NAMESPACE/NAME`, its pod before that is pinned to a node. This is unstable.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub daemon_sets: BTreeMap<String, Pod>,
 }
 
 /// A pod as it stands in a dump.

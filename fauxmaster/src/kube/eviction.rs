@@ -7,9 +7,6 @@ use cell::kube::Objects;
 use cell::{Cell, JobId, TaskId};
 use scheduler::Snapshot;
 
-const CONTROL_PLANE: [&str; 2] =
-    ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
-
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
 /// The losses that the user accepts.
@@ -31,7 +28,7 @@ pub struct Consent {
 pub(super) fn why_node_stays(snapshot: &Snapshot<'_>, row: usize) -> Option<String> {
     let kube = snapshot.cell().kube.as_deref()?;
     let node = &kube.nodes[snapshot.slot(row).machine.index()];
-    if CONTROL_PLANE.iter().any(|role| node.labels.contains_key(*role)) {
+    if traces::internal::is_control_plane(node) {
         return Some("it is part of the control plane".to_owned());
     }
     let tasks = || snapshot.tasks_on(row).iter().copied();

@@ -47,6 +47,9 @@ pub(super) fn read(
     table.check_required()?;
     let is_price_list = table.mapping.layout.is_some();
     let labels = table.records.column("labels")?;
+    // Older catalogues may have such columns with any contents, so nothing about them is an error.
+    let pods =
+        ["pods", "max_pods"].into_iter().find_map(|name| table.records.column(name).ok().flatten());
     let region = if is_price_list { table.records.column("Region")? } else { None };
     let name_field = if table.mapping.has(NAME) { NAME } else { TYPE };
     table.report_columns(examiner);
@@ -64,6 +67,21 @@ pub(super) fn read(
             return Ok(());
         }
         let mut listed = read_type(records, mapping, labels)?;
+        if let Some(text) = records.value(pods).text().filter(|text| !text.trim().is_empty()) {
+            listed.pods = text
+                .trim()
+                .trim_end_matches(".0")
+                .parse::<u32>()
+                .ok()
+                .filter(|&count| count > 0)
+                .map(i64::from);
+            if listed.pods.is_none() {
+                remark(
+                    FindingKind::MissingValue,
+                    "types whose `pods` is no positive whole number, read without it",
+                );
+            }
+        }
         let adjusted = is_price_list
             .then(|| price_lists::adjust(&mut listed.machine, records, mapping))
             .flatten();
@@ -119,13 +137,16 @@ fn read_type(
         of_type if name.is_empty() => machine.name = of_type.to_owned(),
         _ => {}
     }
-    let labels = records.value(labels).text().unwrap_or_default();
-    for label in labels.split([' ', ',', ';']).filter(|label| !label.is_empty()) {
+    let type_name = machine.machine_type().to_owned();
+    let text = records.value(labels).text().unwrap_or_default();
+    let mut labels = cell::Attributes::new();
+    for label in text.split([' ', ',', ';']).filter(|label| !label.is_empty()) {
         let (key, value) = label
             .split_once('=')
             .ok_or_else(|| wrong("labels", "write KEY=VALUE, with spaces between"))?;
-        machine.attributes.insert(key.to_owned(), value.to_owned());
+        labels.insert(key.to_owned(), value.to_owned());
     }
+    machine.attributes.extend(labels.clone());
 
     if machine.name.is_empty() {
         return Err(wrong("type", "each row needs a name of its own"));
@@ -134,7 +155,7 @@ fn read_type(
     }
     machines::gpu_count(machine.capacity.gpu_count.into())
         .map_err(|problem| wrong("gpu", &problem))?;
-    Ok(Listed { machine, count, most })
+    Ok(Listed { machine, count, most, type_name, labels, pods: None })
 }
 
 impl Entries {
@@ -149,6 +170,7 @@ impl Entries {
             return true;
         };
         entry.regions.insert(region);
+        entry.listed.pods = entry.listed.pods.into_iter().chain(listed.pods).min();
         // Two rows with counts might be meant to add up.
         let has_counts =
             [&listed, &entry.listed].iter().any(|row| row.count > 0 || row.most.is_some());

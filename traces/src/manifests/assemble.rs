@@ -85,6 +85,7 @@ pub(super) fn assemble(
     let mut cell = Cell::default();
     let mut kube = Objects::default();
     kube.live.kubelet_versions = dump.kubelet_versions.iter().cloned().collect();
+    kube.live.node_capacities = std::mem::take(&mut dump.capacities);
     for (place, node) in std::mem::take(&mut dump.nodes) {
         let (machine, gpus_clipped) = machine(&node);
         report(&node, gpus_clipped, &place, examiner);
@@ -236,6 +237,9 @@ impl<'d> Assembly<'d, '_> {
             }
             Shape::EachNode => {
                 pod.tolerations.extend(daemon::tolerations(template.on_host_network));
+                if !template.is_gated {
+                    self.kube.live.daemon_sets.insert(origin.identity.path(), pod.clone());
+                }
                 return self.on_each_node(controller, &pod, pods);
             }
         };

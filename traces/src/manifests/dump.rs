@@ -135,8 +135,13 @@ pub(super) struct PriorityClass {
 /// The contents of an object.
 #[derive(Debug)]
 pub(super) enum Object {
-    /// A node, its kubelet's version, and the annotation that forbids removing it.
-    Node { node: Node, version: Option<String>, protection: Option<String> },
+    /// A node, its kubelet's version, the annotation that forbids removing it, and its `status.capacity`.
+    Node {
+        node: Node,
+        version: Option<String>,
+        protection: Option<String>,
+        capacity: Option<Amounts>,
+    },
     /// A persistent volume, and its CSI driver.
     Volume { volume: Volume, driver: Option<String> },
     /// The volume that a claim is bound to.
@@ -185,6 +190,8 @@ pub(super) struct Dump {
     pub(super) attach_limits: BTreeMap<String, BTreeMap<String, i64>>,
     /// For each protected node, its annotation.
     pub(super) protections: BTreeMap<String, String>,
+    /// The capacities of the nodes that state one.
+    pub(super) capacities: BTreeMap<String, Amounts>,
     /// The volumes of bound claims, by namespace and name.
     pub(super) claims: BTreeMap<(String, String), String>,
     /// Pods.
@@ -216,7 +223,8 @@ impl Dump {
     /// Adds an object to those of its kind.
     pub(super) fn add(&mut self, identity: Identity, place: Place, object: Object) {
         match object {
-            Object::Node { node, version, protection } => {
+            Object::Node { node, version, protection, capacity } => {
+                self.capacities.extend(capacity.map(|amounts| (identity.name.clone(), amounts)));
                 self.protections.extend(protection.map(|mark| (identity.name, mark)));
                 self.nodes.push((place, node));
                 self.kubelet_versions.extend(version);

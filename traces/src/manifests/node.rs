@@ -20,7 +20,7 @@ use crate::finding::FindingKind;
 use crate::input::Place;
 
 /// Extended resources that count whole GPUs.
-const GPUS: [&str; 2] = ["nvidia.com/gpu", "amd.com/gpu"];
+pub(super) const GPUS: [&str; 2] = ["nvidia.com/gpu", "amd.com/gpu"];
 
 /// Reads a node, whose name has been checked.
 pub(super) fn node(node: &core::Node, name: &str) -> Result<Node, Fault> {
@@ -66,6 +66,11 @@ pub(super) fn node(node: &core::Node, name: &str) -> Result<Node, Fault> {
         pods,
         images,
     })
+}
+
+/// Returns a node's size before reservations, if that is readable. kube-scheduler does not need it.
+pub(super) fn capacity(node: &core::Node) -> Option<Amounts> {
+    amounts(Some(node.status.as_ref()?.capacity.as_ref()?)).ok()
 }
 
 /// Returns the machine for a node, and whether the node has more GPUs than a machine may have.

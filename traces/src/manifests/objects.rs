@@ -198,6 +198,7 @@ impl<'d> Reading<'d> {
                     node: node(&of, &self.identity.name)?,
                     version: version.map(str::to_owned),
                     protection: eviction::node_protection(&of),
+                    capacity: super::node::capacity(&of),
                 }
             }
             Kind::PersistentVolume => {

@@ -82,6 +82,7 @@ impl Assembly<'_, '_> {
             obstacle,
             local_data: live.marks.local_data.as_deref().map(quoted),
             has_empty_dir: live.marks.has_empty_dir,
+            claims_device: live.template.claim_count > 0,
             job,
             attached,
         }

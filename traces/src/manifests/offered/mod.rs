@@ -1,0 +1,247 @@
+//! The nodes that the types of a catalogue would be in a cluster. `docs/reference/cheapest-cluster.md` has the rules.
+//!
+//! `pools` groups the present nodes, and `derive` makes a node of each type for each group, with the help of `sizes`,
+//! `daemons` and `architecture`. `kept` finds the nodes that stay, and `cells` puts the offers into a cell.
+
+mod architecture;
+mod cells;
+mod daemons;
+mod derive;
+pub(crate) mod kept;
+mod pools;
+mod sizes;
+
+use std::collections::BTreeSet;
+
+use cell::kube::{Amounts, Node, Objects, Pod, ZONE};
+use cell::{Cell, MachineId};
+
+use self::daemons::{Daemons, is_daemon};
+use self::derive::Deriver;
+use self::kept::{Kept, is_control_plane, is_virtual};
+use self::pools::{ARCH, keys_read_by};
+use self::sizes::Sizes;
+use super::node::unsigned;
+use crate::catalogue::{Catalogue, Listed};
+
+/// What a catalogue offers to a cluster. This is unstable.
+#[derive(Debug)]
+pub struct Offering {
+    /// The offers, in the order of the catalogue.
+    pub nodes: Vec<OfferedNode>,
+    /// The pods that start on some of them by themselves.
+    pub daemons: Vec<Pod>,
+    /// What no offer replaces.
+    pub kept: Kept,
+    /// The price of the nodes that are not kept, if the catalogue has all their types.
+    pub present_cost: Option<f64>,
+    /// What the user should know about the cluster as a whole.
+    pub notes: Vec<String>,
+    /// The labels on which the workload's rules depend.
+    read_keys: Vec<String>,
+}
+
+/// A type in one pool and zone. This is unstable.
+#[derive(Clone, Debug)]
+pub struct OfferedNode {
+    /// The node as it would join the cluster.
+    pub node: Node,
+    /// The position of its type in the catalogue.
+    pub of_type: usize,
+    /// A number for its pool and zone.
+    pub group: usize,
+    /// The name of its pool.
+    pub pool: String,
+    /// A present node from which it has its taints and labels.
+    pub model: String,
+    /// The present nodes of this type, pool and zone that are not kept.
+    pub present: Vec<String>,
+    /// Its positions in [`Offering::daemons`].
+    pub daemons: Vec<usize>,
+    daemon_requests: Amounts,
+    /// What neither the dump nor the catalogue says about it, as objects of "is assumed to have".
+    pub assumptions: Vec<String>,
+}
+
+impl OfferedNode {
+    /// Returns the most milli-cores, bytes and pods that daemons take on any of these nodes.
+    pub fn most_for_daemons<'a>(offers: impl IntoIterator<Item = &'a Self>) -> [u64; 3] {
+        offers.into_iter().fold([0; 3], |[cpu, memory, pods], offer| {
+            let asked = &offer.daemon_requests;
+            [
+                cpu.max(unsigned(asked.cpu)),
+                memory.max(unsigned(asked.memory)),
+                pods.max(offer.daemons.len() as u64),
+            ]
+        })
+    }
+
+    /// Returns the node with the room that its daemons leave, which is no pod if they do not fit.
+    fn without_daemons(&self) -> Node {
+        let (mut node, asked) = (self.node.clone(), &self.daemon_requests);
+        let has = &mut node.allocatable;
+        let usual = [
+            (&mut has.cpu, asked.cpu),
+            (&mut has.memory, asked.memory),
+            (&mut has.ephemeral, asked.ephemeral),
+        ];
+        let usual = usual.into_iter().filter_map(|(has, asked)| has.as_mut().zip(asked));
+        let extended =
+            has.scalar.iter_mut().filter_map(|(name, has)| Some((has, *asked.scalar.get(name)?)));
+        for (has, asked) in usual.chain(extended) {
+            node.pods *= i64::from(asked <= *has);
+            *has = (*has - asked).max(0);
+        }
+        node.pods = node.pods.saturating_sub_unsigned(self.daemons.len() as u64).max(0);
+        node
+    }
+}
+
+impl Listed {
+    fn is_type_of(&self, node: &Node) -> bool {
+        pools::type_of(node) == Some(&self.type_name)
+    }
+}
+
+impl Offering {
+    /// Derives the offers for a cell, if that is a cluster.
+    #[must_use]
+    pub fn of(catalogue: &Catalogue, cell: &Cell) -> Option<Self> {
+        let kube = cell.kube.as_deref()?;
+        let (mut kept, mut models, mut notes) = (Kept::default(), Vec::new(), Vec::new());
+        let has_workers =
+            kube.nodes.iter().any(|node| !is_control_plane(node) && !is_virtual(node));
+        for (position, node) in kube.nodes.iter().enumerate() {
+            let mut keep = |reason: &str| {
+                _ = kept.nodes.insert(MachineId::from_index(position), reason.to_owned())
+            };
+            if is_virtual(node) {
+                keep("it is a virtual node");
+            } else if is_control_plane(node) && has_workers {
+                keep("it is part of the control plane");
+            } else {
+                models.push(pools::as_model(node));
+            }
+        }
+        if models.iter().any(is_control_plane) {
+            notes.push("the cluster has no workers, so the mix replaces its control plane and ignores etcd's quorum".to_owned());
+        }
+        // A node that is still joining has not reported its size.
+        if models.iter().any(|node| node.pods > 0) {
+            models.retain(|node| node.pods > 0);
+        }
+
+        let read_keys = keys_of_workload(cell, kube);
+        let of_daemons = kube.live.daemon_sets.values().flat_map(|pod| keys_read_by(pod, &[]));
+        let all_models = Vec::from_iter(&models);
+        let on_all = pools::shared_labels(&all_models);
+        let stated =
+            catalogue.types.iter().flat_map(|listed| listed.labels.keys()).map(String::as_str);
+        let deriver = Deriver {
+            models: &all_models,
+            groups: pools::groups(&models, &read_keys.iter().copied().chain(of_daemons).collect()),
+            sizes: Sizes::of(catalogue, kube, &all_models),
+            daemons: Daemons::of(cell, kube),
+            keys_of_types: stated
+                .filter(|key| ![ARCH, ZONE].contains(key) && !on_all.contains_key(*key))
+                .collect(),
+            read_keys: &read_keys,
+        };
+        let (mut nodes, mut unsuited) = (Vec::new(), Vec::new());
+        for (of_type, listed) in
+            catalogue.types.iter().enumerate().filter(|(_, listed)| listed.most != Some(0))
+        {
+            let offers = deriver.nodes(of_type, listed);
+            unsuited.extend(offers.is_empty().then_some(&listed.machine.name));
+            nodes.extend(offers.into_iter().filter(|offer| offer.without_daemons().pods > 0));
+        }
+        if let [first, others @ ..] = &unsuited[..] {
+            let others = if others.is_empty() {
+                String::new()
+            } else {
+                format!(" and {} more", others.len())
+            };
+            notes.push(format!("types of another architecture are left out, unless their `labels` state {ARCH}: {first}{others}"));
+        }
+
+        let nameless = Vec::from_iter(
+            models.iter().map(|model| Node { name: String::new(), ..model.clone() }),
+        );
+        kept.complete(
+            cell,
+            kube,
+            &Vec::from_iter(nameless.iter().chain(nodes.iter().map(|offer| &offer.node))),
+        );
+        // A present node counts for one offer, even if several rows have its type.
+        let mut counted: BTreeSet<String> =
+            kept.nodes.keys().map(|&machine| cell.machine(machine).name.clone()).collect();
+        let price = |(machine, node): (&cell::Machine, &Node)| {
+            catalogue
+                .price_of_machine(machine)
+                .or_else(|| catalogue.find(pools::type_of(node)?)?.machine.terms().price)
+        };
+        let present_cost = cell
+            .machines
+            .iter()
+            .zip(&kube.nodes)
+            .filter(|(_, node)| !counted.contains(&node.name))
+            .map(price)
+            .sum();
+        nodes
+            .iter_mut()
+            .for_each(|offer| offer.present.retain(|name| counted.insert(name.clone())));
+        let daemons = deriver.daemons.pods;
+        Some(Self {
+            nodes,
+            daemons,
+            kept,
+            present_cost,
+            notes,
+            read_keys: read_keys.into_iter().map(str::to_owned).collect(),
+        })
+    }
+
+    /// Drops each new offer for which its pool and zone have one that is as cheap, as large and unlimited in number. Most types of
+    /// a price list go.
+    pub fn drop_dominated(&mut self, catalogue: &Catalogue) {
+        let rooms = Vec::from_iter(self.nodes.iter().map(OfferedNode::without_daemons));
+        let prices = Vec::from_iter(
+            self.nodes.iter().map(|offer| catalogue.types[offer.of_type].machine.terms().price),
+        );
+        let dominates = |better: usize, worse: usize| {
+            let (large, small) = (&rooms[better], &rooms[worse]);
+            let (has, needs) = (&large.allocatable, &small.allocatable);
+            self.nodes[better].group == self.nodes[worse].group
+                && prices[better] <= prices[worse]
+                && has.cpu >= needs.cpu
+                && has.memory >= needs.memory
+                && has.ephemeral >= needs.ephemeral
+                && large.pods >= small.pods
+                && needs.scalar.iter().all(|(name, amount)| has.scalar.get(name) >= Some(amount))
+                && catalogue.types[self.nodes[better].of_type].most.is_none()
+                && self.nodes[better].daemons == self.nodes[worse].daemons
+                && self.read_keys.iter().all(|key| large.labels.get(key) == small.labels.get(key))
+        };
+        let mut stays = vec![true; rooms.len()];
+        for worse in (0..rooms.len()).rev().filter(|&offer| self.nodes[offer].present.is_empty()) {
+            stays[worse] = !(0..rooms.len())
+                .any(|better| better != worse && stays[better] && dominates(better, worse));
+        }
+        let mut stays = stays.into_iter();
+        self.nodes.retain(|_| stays.next() == Some(true));
+    }
+}
+
+/// Returns the labels that matter to the pods that are no daemons.
+fn keys_of_workload<'a>(cell: &'a Cell, kube: &'a Objects) -> BTreeSet<&'a str> {
+    let mut keys = BTreeSet::from([ZONE]);
+    for (task, job, _) in cell.tasks().filter(|(task, ..)| !is_daemon(cell, kube, *task)) {
+        keys.extend(keys_read_by(
+            kube.pod_of(task),
+            kube.spec_of(task).map_or(&[], |spec| &spec.volumes),
+        ));
+        keys.extend(job.constraints.iter().map(|constraint| constraint.attribute.as_str()));
+    }
+    keys.remove(cell::kube::HOSTNAME);
+    keys
+}
