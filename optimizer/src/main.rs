@@ -34,7 +34,7 @@ use serde::Serialize;
 use terminal::{complain, counted, json, note, say};
 use traces::Trace;
 
-use crate::commands::cheapest::run_cheapest;
+use crate::commands::cheapest::{AdviceArgs, run_cheapest};
 use crate::commands::repack::{RepackArgs, run_repack};
 
 /// Search for better placements, and prove how many machines are needed.
@@ -378,10 +378,13 @@ struct CompactArgs {
     against: Vec<String>,
     /// Find the cheapest mix of the machine types in this table.
     ///
-    /// The columns are type, cpu, ram, gpu, price, max and labels. Every task is placed, and all its hard constraints
-    /// are enforced. Each trial starts the search from a different mix.
+    /// The columns are type, cpu, ram, gpu, price, max, labels and pods. Every task is placed, and all its hard constraints
+    /// are enforced. Each trial starts the search from a different mix. For a Kubernetes cluster, the answer begins with the
+    /// cheapest mix that the cluster's own scheduler fills.
     #[arg(long, alias = "catalog", value_name = "FILE", conflicts_with_all = ["against", "clone", "certificate"])]
     catalogue: Option<String>,
+    #[command(flatten)]
+    advice: AdviceArgs,
 }
 
 /// Options of a search over trials.
@@ -479,8 +482,9 @@ fn run_bound(
 
 fn run_compact(args: &CompactArgs) -> anyhow::Result<ExitCode> {
     if let Some(catalogue) = &args.catalogue {
-        return run_cheapest(&args.search, catalogue, args.budget);
+        return run_cheapest(&args.search, catalogue, &args.advice, args.budget);
     }
+    args.advice.refuse()?;
     let policies: Vec<Policy> =
         args.against.iter().map(|name| policy_by_name(name)).collect::<Result<_, _>>()?;
     let report = args.search.run(

@@ -3,7 +3,7 @@
 use fauxmaster::report::CompactReport;
 use terminal::{Table, counted, grouped, percent, table};
 
-use crate::cheapest::CheapestReport;
+pub use crate::cheapest::text::of_cheapest;
 use crate::report::{
     AgainstReport, BatchesReport, BoundReport, Fewer, ImprovedReport, PackedReport, ParetoReport,
     PlanReport, PolicyReport, PreemptReport, RepackReport,
@@ -11,39 +11,14 @@ use crate::report::{
 use crate::shrink::HeldCount;
 
 /// Label of a fact, and the fact. An empty one is not shown.
-type Fact<'l> = (&'l str, String);
+pub(crate) type Fact<'l> = (&'l str, String);
 
 /// Draws a table and the facts below it.
-fn draw(table: &Table, facts: &[Fact<'_>]) -> String {
+pub(crate) fn draw(table: &Table, facts: &[Fact<'_>]) -> String {
     let shown = || facts.iter().filter(|(_, fact)| !fact.is_empty());
     let width = shown().map(|(label, _)| label.len()).max().unwrap_or(0);
     let lines = shown().map(|(label, fact)| format!("\n{label:width$}  {fact}"));
     format!("{table}{}", lines.collect::<String>())
-}
-
-/// Formats the cheapest cell.
-#[must_use]
-pub fn of_cheapest(report: &CheapestReport) -> String {
-    let money = |amount: f64| ((amount * 1e4).round() / 1e4).to_string();
-    let mut types = table(["type", "machines", "cost an hour"]);
-    types.add_rows(
-        report
-            .mix
-            .iter()
-            .map(|it| [it.name.clone(), grouped(it.count), money(it.price * it.count as f64)]),
-    );
-    let (machines, tasks, [cpu, ram, pods]) =
-        (counted(report.machines, "machine"), counted(report.task_count, "task"), report.daemons);
-    let daemons =
-        (pods > 0).then(|| format!("each node sets aside {cpu}m CPU and {} MiB", ram >> 20));
-    let facts = [
-        ("cost", format!("{} for {tasks} on {machines}", money(report.cost))),
-        ("lower bound", format!("{}, a gap of {}", money(report.lower_bound), percent(report.gap))),
-        ("before the search", money(report.greedy_cost)),
-        ("present machines", report.present_cost.map(money).unwrap_or_default()),
-        ("DaemonSets", daemons.unwrap_or_default()),
-    ];
-    draw(&types, &facts)
 }
 
 /// Formats lower bounds, by method.

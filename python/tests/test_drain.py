@@ -24,6 +24,15 @@ def node(number, cores):
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": status}
 
 
+def workload(kind, spec, cpu=1, **pod):
+    name, labels = kind.lower(), {"app": kind}
+    pod["containers"] = [{"name": "main", "image": "app", "resources": {"requests": {"cpu": cpu}}}]
+    spec["template"] = {"metadata": {"labels": labels}, "spec": pod}
+    spec |= {} if kind == "Job" else {"selector": {"matchLabels": labels}}
+    version = "batch/v1" if kind == "Job" else "apps/v1"
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
 def random_rule(draw, selector):
     spread = {
         "maxSkew": 1,
@@ -88,14 +97,6 @@ def drain_as_advised(cluster, pod_count):
 
 
 def test_the_advised_commands_free_nodes_and_spare_a_job(tmp_path):
-    def workload(kind, spec, **pod):
-        name, labels = kind.lower(), {"app": kind}
-        pod["containers"] = [{"name": "main", "image": "app", "resources": {"requests": {"cpu": 1}}}]
-        spec["template"] = {"metadata": {"labels": labels}, "spec": pod}
-        spec |= {} if kind == "Job" else {"selector": {"matchLabels": labels}}
-        version = "batch/v1" if kind == "Job" else "apps/v1"
-        return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec}
-
     # All pods have one size, so two nodes hold them however the real scheduler breaks its ties.
     workloads = [
         workload("DaemonSet", {}),

@@ -115,6 +115,9 @@ impl<'a> Mixes<'a> {
         for cover in &self.covers {
             problem.add_constraint(sum(&|it| cover[it.shape].into()).geq(1));
         }
+        for needed in &self.market.needed {
+            problem.add_constraint(sum(&|offer| needed[offer.slot.machine.index()].into()).geq(1));
+        }
         for (of_type, &most) in most.iter().enumerate() {
             problem.add_constraint(sum(&|it| (it.of_type == of_type).into()).leq(most as f64));
         }

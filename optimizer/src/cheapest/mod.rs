@@ -3,11 +3,20 @@
 //! `mix` finds the cheapest numbers of machines that no certificate rules out, which is the lower bound. The policy packs
 //! that mix, `fit` adds machines for what is left over, [`shrink`] empties them again, and `fit` gives each machine the
 //! cheapest type that holds its tasks. Each further trial begins with a mix of more room and larger machines.
+//!
+//! kube-scheduler rarely finds such a packing. For a cluster, `unsteered` therefore looks for the cheapest mix that passes the
+//! `trials` under the cluster's own scheduler, and `advice` adds that mix to the report.
 
+#[doc(hidden)]
+pub mod advice;
 mod fit;
 mod mix;
+mod node_rules;
+pub(crate) mod text;
+mod trials;
+mod unsteered;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use anyhow::{Context, ensure};
 use cell::{Cell, TaskId};
@@ -17,8 +26,12 @@ use scheduler::{PassOptions, Slot, Snapshot, pass};
 use serde::Serialize;
 use traces::Trace;
 use traces::catalogue::Catalogue;
+use traces::internal::OfferedNode;
 
+use self::advice::{Advice, Cluster};
 use self::mix::Mixes;
+use self::node_rules::OfferSet;
+use self::trials::Counts;
 use crate::bound::Effort;
 use crate::budget::Budget;
 use crate::infeasible::WorkloadDoesNotFit;
@@ -47,20 +60,24 @@ pub struct CheapestReport {
     pub gap: f64,
     /// The cost of the first mix and of the machines for what the policy left over.
     pub greedy_cost: f64,
-    /// The cost of the trace's own machines, if their prices are known.
+    /// The cost of the trace's own machines, if their prices are known. No cost includes the nodes that a cluster keeps.
     pub present_cost: Option<f64>,
     /// Number of tasks, of which all have a place.
     pub task_count: usize,
-    /// The milli-cores, bytes and pods that each node sets aside for DaemonSets.
+    /// The most milli-cores, bytes and pods that one of its nodes sets aside for DaemonSets.
     pub daemons: [u64; 3],
     /// Error messages of solvers that failed.
     pub failures: Vec<String>,
     /// The machine of each task.
     #[serde(skip)]
     pub placements: Placements,
+    #[serde(skip)]
+    counts: Counts,
+    #[serde(flatten)]
+    advice: Option<Advice>,
 }
 
-/// The machines of one type, and in a Kubernetes cluster of one zone.
+/// The machines of one type, and in a Kubernetes cluster of one pool and zone.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct TypeReport {
@@ -72,7 +89,7 @@ pub struct TypeReport {
     pub price: f64,
 }
 
-/// A workload whose cell has one machine for each *offer*: a type, or a type in a zone.
+/// A workload whose cell has one machine for each *offer*: a type, or a type in a pool and zone.
 #[derive(Debug)]
 pub struct Market {
     /// That trace.
@@ -83,7 +100,9 @@ pub struct Market {
     /// How many machines of each type can be had, and be of use.
     most: Vec<u64>,
     present_cost: Option<f64>,
-    daemons: [u64; 3],
+    /// Sets of offers, of each of which a mix needs a machine.
+    needed: BTreeSet<OfferSet>,
+    cluster: Option<Cluster>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -113,10 +132,29 @@ impl Market {
             trace.cell.jobs.iter().all(|it| it.kind == cell::JobKind::Job),
             "--catalogue takes no alloc sets, which the search cannot move"
         );
-        let present_cost = catalogue.price_of(&trace.cell);
-        let (type_of, daemons) = catalogue.furnish(&mut trace.cell);
-        let tasks = from_scratch(&trace);
+        let cluster = Cluster::furnish(&mut trace.cell, catalogue);
+        let (present_cost, type_of) = match &cluster {
+            Some(Cluster { offering, .. }) => {
+                (offering.present_cost, offering.nodes.iter().map(|offer| offer.of_type).collect())
+            }
+            None => (catalogue.price_of(&trace.cell), catalogue.furnish(&mut trace.cell).0),
+        };
+        let mut tasks = from_scratch(&trace);
         ensure!(!tasks.is_empty(), "there is no task to place");
+        let (mut needed, mut hints) = (BTreeSet::new(), String::new());
+        if let Some(cluster) = &cluster {
+            tasks.retain(|task| !cluster.offering.kept.pods.contains_key(task));
+            if tasks.is_empty() {
+                let kept = String::from_iter(
+                    cluster.kept().iter().map(|(node, reason)| format!("; {node}: {reason}")),
+                );
+                return Err(does_not_fit(format!("all pods are on nodes that have to stay{kept}")));
+            }
+            hints.extend(cluster.offering.notes.iter().flat_map(|note| ["; ", note]));
+            if options.policy.has_usual_filters() && !type_of.is_empty() {
+                needed = node_rules::constrain(&mut trace.cell, &tasks);
+            }
+        }
         let model = Model::of(
             &trace.cell,
             &tasks,
@@ -134,7 +172,7 @@ impl Market {
             (0..model.tasks.len()).find(|&at| !offers.iter().any(|it| model.fits(at, it.shape)))
         {
             return Err(does_not_fit(format!(
-                "no type has the size, the `labels` or the name that job {} needs",
+                "no type has the size, the `labels` or the name that job {} needs{hints}",
                 model.job_names[shape]
             )));
         }
@@ -143,7 +181,7 @@ impl Market {
             .iter()
             .map(|it| it.most.unwrap_or(u64::MAX).min(tasks.len() as u64))
             .collect();
-        Ok(Self { trace, tasks, model, offers, most, present_cost, daemons })
+        Ok(Self { trace, tasks, model, offers, most, present_cost, needed, cluster })
     }
 
     const fn cell(&self) -> &Cell {
@@ -156,6 +194,33 @@ impl Market {
 
     fn cost(&self, slots: &[Slot]) -> f64 {
         (slots.iter().map(|&it| self.offer(it).price).sum::<f64>() * 1e9).round() / 1e9
+    }
+
+    fn cost_of(&self, counts: &[usize]) -> f64 {
+        (self
+            .offers
+            .iter()
+            .zip(counts)
+            .map(|(offer, &count)| offer.price * count as f64)
+            .sum::<f64>()
+            * 1e9)
+            .round()
+            / 1e9
+    }
+
+    /// Returns a machine of each of these offers.
+    fn slots_of(&self, offers: &[usize]) -> Vec<Slot> {
+        self.numbered(offers.iter().map(|&offer| self.offers[offer].slot).collect())
+    }
+
+    fn types_of(&self, counts: &[usize]) -> Vec<TypeReport> {
+        let used = self.offers.iter().zip(counts).filter(|(_, count)| **count > 0);
+        used.map(|(offer, &count)| TypeReport {
+            name: self.cell().machine(offer.slot.machine).name.clone(),
+            count,
+            price: offer.price,
+        })
+        .collect()
     }
 
     /// Returns the model with so many machines of each shape.
@@ -253,26 +318,37 @@ impl Market {
             )
         };
         let (best, greedy_cost) = best.zip(greedy_cost).ok_or_else(|| does_not_fit(what()))?;
-        let (cost, mut counts) = (self.cost(&slots(&best)), BTreeMap::new());
-        slots(&best).iter().for_each(|it| *counts.entry(it.machine).or_default() += 1);
-        let mix = counts.into_iter().map(|(id, count)| TypeReport {
-            name: self.cell().machine(id).name.clone(),
-            count,
-            price: self.offers[id.index()].price,
-        });
-        Ok(CheapestReport {
-            mix: mix.collect(),
-            machines: best.machine_count(),
+        Ok(self.report(&best, mixes.bound, greedy_cost, failures))
+    }
+
+    fn report(
+        &self,
+        packing: &Snapshot<'_>,
+        lower_bound: f64,
+        greedy_cost: f64,
+        failures: Vec<String>,
+    ) -> CheapestReport {
+        let (machines, mut counts) = (slots(packing), vec![0; self.offers.len()]);
+        machines.iter().for_each(|slot| counts[slot.machine.index()] += 1);
+        let cost = self.cost(&machines);
+        let nodes = machines
+            .iter()
+            .filter_map(|slot| Some(&self.cluster.as_ref()?.offering.nodes[slot.machine.index()]));
+        CheapestReport {
+            mix: self.types_of(&counts),
+            machines: machines.len(),
             cost,
-            lower_bound: mixes.bound,
-            gap: if cost > mixes.bound { cost / mixes.bound - 1.0 } else { 0.0 },
+            lower_bound,
+            gap: if cost > lower_bound { cost / lower_bound - 1.0 } else { 0.0 },
             greedy_cost,
             present_cost: self.present_cost,
             task_count: self.tasks.len(),
-            daemons: self.daemons,
+            daemons: OfferedNode::most_for_daemons(nodes),
             failures,
-            placements: Placements::of(&best, &self.tasks),
-        })
+            placements: Placements::of(packing, &self.tasks),
+            counts,
+            advice: None,
+        }
     }
 }
 

@@ -7,6 +7,7 @@ mod batch;
 mod budgets;
 mod certificates;
 mod cheapest;
+mod cheapest_cluster;
 mod checker;
 mod hard_cases;
 mod infeasible;

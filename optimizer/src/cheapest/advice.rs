@@ -1,0 +1,281 @@
+//! What the cheapest cell adds for a Kubernetes cluster: the mix that the cluster's own scheduler fills, the nodes that stay, and
+//! what was assumed about new nodes. This is unstable.
+
+use std::collections::BTreeSet;
+
+use cell::kube::ZONE;
+use cell::{Cell, TaskId};
+use fauxmaster::internal::limit_moves;
+use fauxmaster::kube::pod_name;
+use scheduler::{Accounting, Policy, Snapshot};
+use serde::Serialize;
+use traces::catalogue::Catalogue;
+use traces::internal::Offering;
+
+use super::trials::{Counts, Trials, nodes_of};
+use super::unsteered::{Found, Search};
+use super::{CheapestReport, Market, TOLERANCE, TypeReport};
+use crate::budget::Budget;
+use crate::interrupt;
+
+/// A failure after which all pods have to find room again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Headroom {
+    /// The loss of any one node.
+    Node,
+    /// The loss of all nodes in any one zone.
+    Zone,
+}
+
+/// How mixes are tried.
+#[derive(Debug)]
+pub struct AdviceOptions {
+    /// The model of the cluster's scheduler.
+    pub scheduler: Policy,
+    /// The failures to leave room for.
+    pub headroom: Vec<Headroom>,
+    /// What pods are charged.
+    pub accounting: Accounting,
+    /// The seed of the orders.
+    pub seed: u64,
+    /// The limit of the search, in which a step is one mix.
+    pub budget: Budget,
+}
+
+/// The further keys of a cluster's report. `docs/reference/cheapest-cluster.md` describes them.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Advice {
+    pub advised: Option<AdvisedMix>,
+    pub stranded_pod: Option<String>,
+    pub cluster_scheduler: String,
+    pub headroom: Vec<Headroom>,
+    pub offers: Vec<OfferReport>,
+    pub kept: Vec<(String, String)>,
+    pub notes: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct AdvisedMix {
+    pub mix: Vec<TypeReport>,
+    pub machines: usize,
+    pub cost: f64,
+    pub ratio_to_optimum: f64,
+    /// 0 for the present nodes, with the pods where they are.
+    pub trial_count: usize,
+    pub exposed_pods: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct OfferReport {
+    pub name: String,
+    #[serde(rename = "type")]
+    type_name: String,
+    pool: String,
+    zone: Option<String>,
+    like_node: String,
+    milli_cpu: Option<i64>,
+    memory_bytes: Option<i64>,
+    pods: i64,
+}
+
+/// The part of a [`Market`] that only a cluster has.
+#[derive(Debug)]
+pub(super) struct Cluster {
+    pub offering: Offering,
+    /// The cell for the trials.
+    pub cell: Cell,
+    /// The cell of the dump.
+    dumped: Cell,
+    type_names: Vec<String>,
+    /// The `max` of each type.
+    most: Vec<Option<u64>>,
+}
+
+impl Cluster {
+    /// Puts the offers in the place of a cell's nodes, if the cell is a cluster.
+    pub(super) fn furnish(cell: &mut Cell, catalogue: &Catalogue) -> Option<Self> {
+        limit_moves(cell);
+        let mut offering = Offering::of(catalogue, cell)?;
+        offering.drop_dominated(catalogue);
+        let (dumped, mut for_trials) = (cell.clone(), cell.clone());
+        offering.furnish_for_trials(&mut for_trials);
+        offering.furnish_for_packing(cell);
+        let types = || catalogue.types.iter();
+        Some(Self {
+            offering,
+            cell: for_trials,
+            dumped,
+            type_names: types().map(|listed| listed.machine.name.clone()).collect(),
+            most: types().map(|listed| listed.most).collect(),
+        })
+    }
+
+    /// Whether `max` allows so many more nodes of an offer.
+    pub(super) fn can_add(&self, counts: &[usize], offer: usize, added: usize) -> bool {
+        let nodes = &self.offering.nodes;
+        let of_type =
+            nodes.iter().zip(counts).filter(|(other, _)| other.of_type == nodes[offer].of_type);
+        self.most[nodes[offer].of_type].is_none_or(|most| {
+            (of_type.map(|(_, count)| count).sum::<usize>() + added) as u64 <= most
+        })
+    }
+
+    /// Returns the present mix, if the catalogue offers all its nodes.
+    pub(super) fn present_counts(&self) -> Option<Counts> {
+        let counts: Counts = self.offering.nodes.iter().map(|offer| offer.present.len()).collect();
+        let is_complete = counts.iter().sum::<usize>() + self.offering.kept.nodes.len()
+            == self.dumped.machines.len();
+        (is_complete && (0..counts.len()).all(|offer| self.can_add(&counts, offer, 0)))
+            .then_some(counts)
+    }
+
+    /// Returns the nodes that stay, each with the reason.
+    pub(super) fn kept(&self) -> Vec<(String, String)> {
+        let nodes = self.offering.kept.nodes.iter();
+        nodes
+            .map(|(&node, reason)| (self.dumped.machine(node).name.clone(), reason.clone()))
+            .collect()
+    }
+
+    fn pod_name(&self, task: TaskId) -> String {
+        pod_name(&self.dumped, task).unwrap_or_else(|| self.dumped.task_name(task))
+    }
+
+    fn describe(&self, offer: usize) -> OfferReport {
+        let offer = &self.offering.nodes[offer];
+        OfferReport {
+            name: offer.node.name.clone(),
+            type_name: self.type_names[offer.of_type].clone(),
+            pool: offer.pool.clone(),
+            zone: offer.node.labels.get(ZONE).cloned(),
+            like_node: offer.model.clone(),
+            milli_cpu: offer.node.allocatable.cpu,
+            memory_bytes: offer.node.allocatable.memory,
+            pods: offer.node.pods,
+        }
+    }
+
+    /// Says what was assumed about the offers of a mix, and which zones the mix gives up.
+    fn notes(&self, counts: &[usize]) -> Vec<String> {
+        let nodes = &self.offering.nodes;
+        let used =
+            || nodes.iter().zip(counts).filter(|(_, count)| **count > 0).map(|(offer, _)| offer);
+        let assumed = used().filter(|offer| !offer.assumptions.is_empty()).map(|offer| {
+            format!(
+                "{} is new to its pool, and is assumed to have {}",
+                self.type_names[offer.of_type],
+                offer.assumptions.join(", ")
+            )
+        });
+        let mut notes = self.offering.notes.clone();
+        notes.extend(BTreeSet::from_iter(assumed));
+        let mut zones: BTreeSet<&str> = nodes
+            .iter()
+            .filter_map(|offer| offer.node.labels.get(ZONE))
+            .map(String::as_str)
+            .collect();
+        used()
+            .filter_map(|offer| offer.node.labels.get(ZONE))
+            .for_each(|zone| _ = zones.remove(zone.as_str()));
+        if !zones.is_empty() {
+            notes.push(format!(
+                "the mix has no node in zone {}",
+                Vec::from_iter(zones).join(" or ")
+            ));
+        }
+        notes
+    }
+}
+
+impl Market {
+    /// Adds the advice for a cluster to a report of [`Market::cheapest`], and returns whether there is a mix to advise.
+    #[doc(hidden)]
+    pub fn advise(&self, report: &mut CheapestReport, options: &AdviceOptions) -> bool {
+        let Some(cluster) = &self.cluster else { return true };
+        let optimum = report.counts.clone();
+        let mut search = Search::new(
+            self,
+            cluster,
+            Trials::new(self, cluster, options),
+            &optimum,
+            report.lower_bound,
+        );
+        let found = search.run(&mut interrupt::meter(options.budget));
+        // The trials may have come upon a cheaper packing than the search for the optimum did.
+        if let Some(packing) = found
+            .as_ref()
+            .filter(|mix| mix.cost < report.cost)
+            .and_then(|mix| self.packing(cluster, mix, options.accounting))
+        {
+            *report = self.report(
+                &packing,
+                report.lower_bound,
+                report.greedy_cost,
+                report.failures.clone(),
+            );
+        }
+
+        // The present nodes need no trial while all pods run on them.
+        let runs = |&task: &TaskId| {
+            matches!(cluster.dumped.task(task).state, cell::TaskState::Running { on: Some(_) })
+        };
+        let present = cluster.present_counts().filter(|counts| {
+            options.headroom.is_empty()
+                && self.tasks.iter().all(runs)
+                && found.as_ref().is_none_or(|mix| {
+                    mix.counts != *counts && mix.cost > self.cost_of(counts) * (1.0 - TOLERANCE)
+                })
+        });
+        let counts = present.as_ref().or(found.as_ref().map(|mix| &mix.counts));
+        let advised = counts.map(|counts| AdvisedMix {
+            mix: self.types_of(counts),
+            machines: counts.iter().sum(),
+            cost: self.cost_of(counts),
+            ratio_to_optimum: self.cost_of(counts).max(f64::EPSILON)
+                / report.cost.max(f64::EPSILON),
+            trial_count: if present.is_some() { 0 } else { search.trials.orders.len() },
+            exposed_pods: found
+                .iter()
+                .flat_map(|mix| &mix.success.exposed)
+                .map(|&task| cluster.pod_name(task))
+                .collect(),
+        });
+        let shown = counts.unwrap_or(&report.counts);
+        report.advice = Some(Advice {
+            stranded_pod: search
+                .stranded
+                .filter(|_| advised.is_none())
+                .map(|task| cluster.pod_name(task)),
+            advised,
+            cluster_scheduler: options.scheduler.name().to_owned(),
+            headroom: options.headroom.clone(),
+            offers: (0..shown.len())
+                .filter(|&offer| shown[offer] + report.counts[offer] > 0)
+                .map(|offer| cluster.describe(offer))
+                .collect(),
+            kept: cluster.kept(),
+            notes: cluster.notes(shown),
+        });
+        counts.is_some()
+    }
+
+    /// Returns the end of a trial as a packing, unless it has put pods on kept nodes.
+    fn packing(
+        &self,
+        cluster: &Cluster,
+        mix: &Found,
+        accounting: Accounting,
+    ) -> Option<Snapshot<'_>> {
+        let mut packing =
+            Snapshot::empty(self.cell(), &self.slots_of(&nodes_of(&mix.counts)), accounting);
+        for &(task, place) in &mix.success.places {
+            packing.place_on(
+                task,
+                place.row.checked_sub(cluster.offering.kept.nodes.len())?,
+                Some(place.gpu_devices),
+            );
+        }
+        Some(packing)
+    }
+}

@@ -1,0 +1,196 @@
+//! The offers and the advised mix for a Kubernetes cluster. `python/tests/test_cheapest.py` has the real scheduler.
+
+use std::fs;
+use std::process::Output;
+
+use serde_json::{Value, json};
+
+use crate::hard_cases::command;
+
+const ZONE: &str = "topology.kubernetes.io/zone";
+const HOST: &str = "kubernetes.io/hostname";
+const TYPE: &str = "node.kubernetes.io/instance-type";
+const ONE_TYPE: &str = "type,cpu,ram,price usual,4,16Gi,1";
+const COMPACT: &str =
+    "optimizer compact --manifests cluster.yaml --catalogue types.csv --budget 200steps";
+
+fn run(objects: &[Value], types: &str, options: &str) -> Output {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("cluster.yaml"), json!(objects).to_string()).unwrap();
+    fs::write(folder.path().join("types.csv"), types.replace(' ', "\n")).unwrap();
+    command(&format!("{COMPACT} {options}")).current_dir(&folder).output().unwrap()
+}
+
+fn report(objects: &[Value], types: &str, options: &str) -> Value {
+    let output = run(objects, types, format!("--json {options}").trim());
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+}
+
+/// Returns the costs of the optimum and of the advised mix.
+fn costs(report: &Value) -> Value {
+    json!([report["cost"], report["advised"]["cost"]])
+}
+
+/// Returns a node of the type `usual`, whose zone is the first letter of its name.
+fn node(name: &str) -> Value {
+    let metadata = json!({"name": name, "labels": {HOST: name, ZONE: name[..1], TYPE: "usual"}});
+    let status = json!({"allocatable": {"cpu": 4, "memory": "16Gi", "pods": 110}});
+    json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": status})
+}
+
+fn with_request(cores: f64, mut spec: Value) -> Value {
+    spec["containers"] = json!([{"name": "main", "resources": {"requests": {"cpu": cores}}}]);
+    spec
+}
+
+fn controller(kind: &str, name: &str, spec: &Value) -> Value {
+    let template = json!({"metadata": {"labels": {"app": name}}, "spec": spec});
+    let spec = json!({"selector": {"matchLabels": {"app": name}}, "template": template});
+    json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+fn deployment(name: &str, replicas: u32, cores: f64, rules: Value) -> Value {
+    let mut deployment = controller("Deployment", name, &with_request(cores, rules));
+    deployment["spec"]["replicas"] = replicas.into();
+    deployment
+}
+
+fn pod(name: &str, node: &str, cores: f64) -> Value {
+    let spec = with_request(cores, json!({"nodeName": node}));
+    json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+}
+
+fn spread(app: &str, key: &str) -> Value {
+    let mut rule = json!({"maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": "DoNotSchedule"});
+    rule["labelSelector"] = json!({"matchLabels": {"app": app}});
+    json!({"topologySpreadConstraints": [rule]})
+}
+
+#[test]
+fn the_reported_clusters_get_their_right_costs() {
+    for (case, cost) in [
+        ("10-catalogue-zone-label-of-a-disk", 0.4),
+        ("11-catalogue-drops-taints", 1.8),
+        ("12-catalogue-nominal-sizes", 0.8),
+        ("13-catalogue-pods-of-a-type", 0.384),
+        ("14-catalogue-daemons-of-other-nodes", 1.8),
+        ("15-catalogue-control-plane", 0.6),
+        ("16-catalogue-node-pools", 0.2),
+        ("17-catalogue-extended-resource", 0.2),
+        ("18-catalogue-one-node-for-a-quorum", 0.6),
+        ("19-catalogue-arm-taken-for-amd64", 0.384),
+    ] {
+        let Some(folder) = test_support::shared(&format!("inputs/kubernetes-3/{case}")) else {
+            return;
+        };
+        let output = command(&format!("{COMPACT} --json")).current_dir(folder).output().unwrap();
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(costs(&report), json!([cost, cost]), "{case}");
+        assert_eq!(report["lower_bound"], cost, "{case}");
+    }
+}
+
+#[test]
+fn the_advice_depends_on_the_scheduler_and_never_beats_keeping_a_running_cluster() {
+    // A scheduler that spreads puts the small pods on two nodes, and then needs a third one.
+    let nodes = [node("a1"), node("a2")];
+    let waiting = [
+        &nodes[..],
+        &[deployment("small", 2, 2.0, json!({})), deployment("large", 1, 4.0, json!({}))],
+    ]
+    .concat();
+    let spreading = report(&waiting, ONE_TYPE, "");
+    assert_eq!(costs(&spreading), json!([2.0, 3.0]));
+    assert_eq!(spreading["advised"]["ratio_to_optimum"], 1.5);
+    assert_eq!(spreading, report(&waiting, ONE_TYPE, ""));
+    assert_eq!(
+        costs(&report(&waiting, ONE_TYPE, "--cluster-scheduler best-fit")),
+        json!([2.0, 2.0])
+    );
+    assert_eq!(
+        costs(&report(&waiting, &format!("{ONE_TYPE} double,8,32Gi,2.5"), "")),
+        json!([2.0, 2.5])
+    );
+
+    let running =
+        [&nodes[..], &[pod("one", "a1", 2.0), pod("two", "a1", 2.0), pod("large", "a2", 4.0)]]
+            .concat();
+    let advised = &report(&running, ONE_TYPE, "")["advised"];
+    assert!(advised["cost"] == 2.0 && advised["trial_count"] == 0, "{advised}");
+
+    let limited = "type,cpu,ram,price,max usual,4,16Gi,1,2";
+    assert_eq!(costs(&report(&waiting, limited, "")), json!([2.0, null]));
+    assert_eq!(run(&waiting, limited, "--quiet").status.code(), Some(0));
+    assert_eq!(run(&waiting, limited, "--headroom node").status.code(), Some(1));
+}
+
+#[test]
+fn headroom_leaves_room_for_a_lost_node_or_zone() {
+    let cluster = |rules| [node("a"), node("b"), node("c"), deployment("web", 4, 4.0, rules)];
+    for (options, cost) in [("", 4.0), ("--headroom node", 5.0), ("--headroom zone", 6.0)] {
+        let report = report(&cluster(json!({})), ONE_TYPE, options);
+        assert_eq!(costs(&report), json!([4.0, cost]), "{options}");
+        assert_eq!(report["advised"]["exposed_pods"], json!([]));
+    }
+    for rules in [json!({"nodeSelector": {ZONE: "a"}}), spread("web", ZONE)] {
+        let report = report(&cluster(rules), ONE_TYPE, "--headroom zone");
+        assert_eq!(report["advised"]["exposed_pods"].as_array().unwrap().len(), 4, "{report}");
+    }
+    assert_eq!(run(&cluster(json!({}))[2..], ONE_TYPE, "--headroom zone").status.code(), Some(2));
+}
+
+#[test]
+fn a_new_type_has_the_reservations_pod_limit_and_lasting_taints_of_its_pool() {
+    let mut present = node("a");
+    present["status"]["capacity"] = present["status"]["allocatable"].clone();
+    present["status"]["allocatable"] = json!({"cpu": "3900m", "memory": "15Gi", "pods": 58});
+    present["spec"] = json!({"unschedulable": true, "taints": [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]});
+    let mut cluster = [present, deployment("web", 1, 1.0, json!({}))];
+    for (row, size) in [
+        ("half,2,8Gi,", [1900, 7_u64 << 30, 29]),
+        ("double,8,32Gi,", [7800, 30 << 30, 58]),
+        ("double,8,32Gi,90", [7800, 30 << 30, 90]),
+        ("double,8,32Gi,many", [7800, 30 << 30, 58]),
+    ] {
+        let report = report(&cluster, &format!("type,cpu,ram,pods {row}"), "");
+        let offer = &report["offers"][0];
+        assert_eq!(json!([offer["milli_cpu"], offer["memory_bytes"], offer["pods"]]), json!(size));
+        assert!(report["notes"][0].as_str().unwrap().contains("is assumed to have"));
+    }
+    cluster[0]["spec"]["taints"][0]["key"] = "dedicated".into();
+    assert_eq!(run(&cluster, "type,cpu,ram new,8,32Gi", "--quiet").status.code(), Some(1));
+}
+
+#[test]
+fn a_daemon_set_counts_where_it_would_run_even_if_it_runs_nowhere_yet() {
+    let types = format!("{ONE_TYPE} cheap,4,16Gi,0.75");
+    let cost = |selected: &str| {
+        let agent = controller(
+            "DaemonSet",
+            "agent",
+            &with_request(1.0, json!({"nodeSelector": {TYPE: selected}})),
+        );
+        costs(&report(&[node("a"), agent, deployment("web", 2, 2.0, json!({}))], &types, ""))
+    };
+    assert_eq!([cost("usual"), cost("cheap")], [json!([0.75, 0.75]), json!([1.0, 1.0])]);
+}
+
+#[test]
+fn kept_nodes_cost_nothing_but_count_in_the_trials() {
+    let role = "node-role.kubernetes.io/control-plane";
+    let mut control = node("a0");
+    control["metadata"]["labels"][role] = "".into();
+    control["spec"]["taints"] = json!([{"key": role, "effect": "NoSchedule"}]);
+    let mut pinned = pod("pinned", "a1", 4.0);
+    pinned["spec"]["nodeSelector"][HOST] = "a1".into();
+    // The kept nodes are domains without a pod, so no other node may have two.
+    let web = deployment("web", 3, 1.0, spread("web", HOST));
+    let report = report(
+        &[control, node("a1"), node("a2"), pinned, pod("dns", "a0", 3.0), web],
+        ONE_TYPE,
+        "",
+    );
+    assert_eq!(json!([report["kept"][0][0], report["kept"][1][0]]), json!(["a0", "a1"]));
+    assert!(report["task_count"] == 3 && report["present_cost"] == 1.0, "{report}");
+    assert_eq!(report["advised"]["cost"], 3.0);
+}
