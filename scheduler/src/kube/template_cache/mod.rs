@@ -282,7 +282,11 @@ impl TemplateCache {
         let is_quick = self.local.is_quick && view.cluster.nominated.is_empty();
         // In a full cluster most nodes that change stay infeasible, and the block's summary holds.
         let mut differs = since == 0;
-        if since == 0 && is_quick && !self.groups.is_ranked() {
+        // After so many changes most keys are stale, and computing all of them without branches is cheaper than picking them.
+        let is_mostly_stale =
+            since == 0 || (view.cluster.clock() - since) as usize > 2 * self.keys.node_count();
+        if is_mostly_stale && is_quick && !self.groups.is_ranked() {
+            differs = true;
             let (local, statics) = (&self.local, &self.statics);
             for (node, key) in nodes.zip(self.keys.block_mut(block)) {
                 *key = if statics.is_out(node) { 0 } else { local.quick_key(view, node) };
