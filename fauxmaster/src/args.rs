@@ -39,7 +39,7 @@ struct TraceOptions {
     ///
     /// The format is the output of `kubectl get -o yaml`. Use `-` for standard input. This option is short for
     /// --trace manifests:DIR.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["trace", "cluster", "columns", "at"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["trace", "cluster", "at"])]
     manifests: Option<String>,
     #[command(flatten)]
     table: TableArgs,
@@ -59,8 +59,14 @@ struct TraceOptions {
 
 impl FromArgMatches for TraceArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let TraceOptions { trace, manifests, table, at, lenient, quiet } =
+        let TraceOptions { mut trace, mut manifests, table, at, lenient, quiet } =
             TraceOptions::from_arg_matches(matches)?;
+        // The columns, as of a catalogue, travel in the name of the trace.
+        if let Some(folder) =
+            manifests.take_if(|_| matches.try_contains_id("columns").unwrap_or(false))
+        {
+            trace = format!("manifests:{folder}");
+        }
         Ok(Self { trace: table.trace_at(&trace, at), manifests, lenient, quiet })
     }
 
