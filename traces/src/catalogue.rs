@@ -140,7 +140,7 @@ impl Catalogue {
             set_machines(cell, types.clone().map(|it| it.1.machine.clone()).collect());
             return (types.map(|it| it.0).collect(), [0; 3]);
         };
-        offering.furnish_for_packing(cell);
+        offering.furnish_for_packing(cell, false);
         for (machine, offer) in cell.machines.iter_mut().zip(&offering.nodes) {
             for (key, value) in &self.types[offer.of_type].machine.attributes {
                 machine.attributes.entry(key.clone()).or_insert_with(|| value.clone());

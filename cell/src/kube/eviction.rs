@@ -15,6 +15,8 @@ pub struct Eviction {
     pub has_empty_dir: bool,
     /// Whether the pod has a resource claim, so that nobody knows which other nodes could run it.
     pub claims_device: bool,
+    /// What the pod's replacement would request, if that is more of some resource.
+    pub larger_request: Option<super::Amounts>,
     /// The Job that would count the eviction as a failure.
     pub job: Option<JobRetries>,
     /// The number of the pod's volumes for each CSI driver.

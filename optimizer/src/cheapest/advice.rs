@@ -7,7 +7,7 @@ use cell::kube::ZONE;
 use cell::{Cell, TaskId};
 use fauxmaster::internal::limit_moves;
 use fauxmaster::kube::pod_name;
-use scheduler::{Accounting, Policy, Snapshot};
+use scheduler::{Accounting, Draft, Policy, Snapshot};
 use serde::Serialize;
 use traces::catalogue::Catalogue;
 use traces::internal::Offering;
@@ -60,7 +60,8 @@ pub(crate) struct AdvisedMix {
     pub mix: Vec<TypeReport>,
     pub machines: usize,
     pub cost: f64,
-    pub ratio_to_optimum: f64,
+    /// `None` if the optimum costs nothing.
+    pub ratio_to_optimum: Option<f64>,
     /// 0 for the present nodes, with the pods where they are.
     pub trial_count: usize,
     pub exposed_pods: Vec<String>,
@@ -86,8 +87,8 @@ pub(super) struct Cluster {
     /// The cell for the trials.
     pub cell: Cell,
     /// The cell of the dump.
-    dumped: Cell,
-    type_names: Vec<String>,
+    pub dumped: Cell,
+    pub type_names: Vec<String>,
     /// The `max` of each type.
     most: Vec<Option<u64>>,
 }
@@ -100,7 +101,7 @@ impl Cluster {
         offering.drop_dominated(catalogue);
         let (dumped, mut for_trials) = (cell.clone(), cell.clone());
         offering.furnish_for_trials(&mut for_trials);
-        offering.furnish_for_packing(cell);
+        offering.furnish_for_packing(cell, true);
         let types = || catalogue.types.iter();
         Some(Self {
             offering,
@@ -155,37 +156,6 @@ impl Cluster {
             pods: offer.node.pods,
         }
     }
-
-    /// Says what was assumed about the offers of a mix, and which zones the mix gives up.
-    fn notes(&self, counts: &[usize]) -> Vec<String> {
-        let nodes = &self.offering.nodes;
-        let used =
-            || nodes.iter().zip(counts).filter(|(_, count)| **count > 0).map(|(offer, _)| offer);
-        let assumed = used().filter(|offer| !offer.assumptions.is_empty()).map(|offer| {
-            format!(
-                "{} is new to its pool, and is assumed to have {}",
-                self.type_names[offer.of_type],
-                offer.assumptions.join(", ")
-            )
-        });
-        let mut notes = self.offering.notes.clone();
-        notes.extend(BTreeSet::from_iter(assumed));
-        let mut zones: BTreeSet<&str> = nodes
-            .iter()
-            .filter_map(|offer| offer.node.labels.get(ZONE))
-            .map(String::as_str)
-            .collect();
-        used()
-            .filter_map(|offer| offer.node.labels.get(ZONE))
-            .for_each(|zone| _ = zones.remove(zone.as_str()));
-        if !zones.is_empty() {
-            notes.push(format!(
-                "the mix has no node in zone {}",
-                Vec::from_iter(zones).join(" or ")
-            ));
-        }
-        notes
-    }
 }
 
 impl Market {
@@ -201,12 +171,13 @@ impl Market {
             &optimum,
             report.lower_bound,
         );
-        let found = search.run(&mut interrupt::meter(options.budget));
+        let mut meter = interrupt::meter(options.budget);
+        let found = search.run(&mut meter);
         // The trials may have come upon a cheaper packing than the search for the optimum did.
         if let Some(packing) = found
             .as_ref()
             .filter(|mix| mix.cost < report.cost)
-            .and_then(|mix| self.packing(cluster, mix, options.accounting))
+            .and_then(|mix| self.packing(mix, options.accounting))
         {
             *report = self.report(
                 &packing,
@@ -216,9 +187,10 @@ impl Market {
             );
         }
 
-        // The present nodes need no trial while all pods run on them.
+        // The present nodes need no trial while all pods run on them, and none would come back larger.
         let runs = |&task: &TaskId| {
             matches!(cluster.dumped.task(task).state, cell::TaskState::Running { on: Some(_) })
+                && cluster.dumped.task(task).limit == self.cell().task(task).limit
         };
         let present = cluster.present_counts().filter(|counts| {
             options.headroom.is_empty()
@@ -232,20 +204,26 @@ impl Market {
             mix: self.types_of(counts),
             machines: counts.iter().sum(),
             cost: self.cost_of(counts),
-            ratio_to_optimum: self.cost_of(counts).max(f64::EPSILON)
-                / report.cost.max(f64::EPSILON),
+            ratio_to_optimum: (report.cost > 0.0).then(|| self.cost_of(counts) / report.cost),
             trial_count: if present.is_some() { 0 } else { search.trials.orders.len() },
             exposed_pods: found
                 .iter()
                 .flat_map(|mix| &mix.success.exposed)
+                .chain(cluster.offering.kept.pinned.iter().filter(|_| !options.headroom.is_empty()))
                 .map(|&task| cluster.pod_name(task))
                 .collect(),
         });
         let shown = counts.unwrap_or(&report.counts);
+        let mut notes = super::notes::notes(self, cluster, shown);
+        if !meter.step() && self.cost_of(shown) > report.lower_bound {
+            notes.push(
+                "the search ran out of --budget; a larger one may find a cheaper mix".to_owned(),
+            );
+        }
         report.advice = Some(Advice {
             stranded_pod: search
                 .stranded
-                .filter(|_| advised.is_none())
+                .filter(|_| found.is_none())
                 .map(|task| cluster.pod_name(task)),
             advised,
             cluster_scheduler: options.scheduler.name().to_owned(),
@@ -255,27 +233,32 @@ impl Market {
                 .map(|offer| cluster.describe(offer))
                 .collect(),
             kept: cluster.kept(),
-            notes: cluster.notes(shown),
+            notes,
         });
         counts.is_some()
     }
 
-    /// Returns the end of a trial as a packing, unless it has put pods on kept nodes.
-    fn packing(
-        &self,
-        cluster: &Cluster,
-        mix: &Found,
-        accounting: Accounting,
-    ) -> Option<Snapshot<'_>> {
+    /// Returns the end of a trial as a packing, unless it has put pods on the control plane.
+    fn packing(&self, mix: &Found, accounting: Accounting) -> Option<Snapshot<'_>> {
+        let nodes =
+            Vec::from_iter((self.rented_count..self.offers.len()).chain(nodes_of(&mix.counts)));
         let mut packing =
-            Snapshot::empty(self.cell(), &self.slots_of(&nodes_of(&mix.counts)), accounting);
+            Draft::of(Snapshot::empty(self.cell(), &self.slots_of(&nodes), accounting));
         for &(task, place) in &mix.success.places {
-            packing.place_on(
-                task,
-                place.row.checked_sub(cluster.offering.kept.nodes.len())?,
-                Some(place.gpu_devices),
-            );
+            packing
+                .has_room(task, place.row, &[])
+                .then(|| packing.place_on(task, place.row, place.gpu_devices))?;
         }
-        Some(packing)
+        Some(packing.into_snapshot())
+    }
+
+    /// Whether every offer has a zone, and not all have the same.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_several_zones(&self) -> bool {
+        let zones = BTreeSet::from_iter(
+            self.cell().machines.iter().take(self.rented_count).map(|offer| &offer.power),
+        );
+        zones.len() > 1 && !zones.contains(&None)
     }
 }

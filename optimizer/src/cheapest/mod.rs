@@ -12,6 +12,7 @@ pub mod advice;
 mod fit;
 mod mix;
 mod node_rules;
+mod notes;
 pub(crate) mod text;
 mod trials;
 mod unsteered;
@@ -97,6 +98,8 @@ pub struct Market {
     tasks: Vec<TaskId>,
     model: Model,
     offers: Vec<Offer>,
+    /// The number of offers from the catalogue. The others are a cluster's kept nodes.
+    rented_count: usize,
     /// How many machines of each type can be had, and be of use.
     most: Vec<u64>,
     present_cost: Option<f64>,
@@ -163,8 +166,14 @@ impl Market {
             &|_| false,
             Detail::under(&options.policy),
         );
+        // The free room of each kept node is a type of its own, with one machine that costs nothing.
+        let rented_count = Vec::len(&type_of);
+        let type_of = type_of.into_iter().chain(catalogue.types.len()..);
         let offers = Slot::all(&trace.cell).into_iter().zip(type_of).map(|(slot, of_type)| {
-            let price = catalogue.types[of_type].machine.terms().price.unwrap_or(1.0);
+            let price = catalogue
+                .types
+                .get(of_type)
+                .map_or(0.0, |listed| listed.machine.terms().price.unwrap_or(1.0));
             Offer { slot, of_type, shape: model.machine_shape(slot), price }
         });
         let offers: Vec<Offer> = offers.collect();
@@ -180,8 +189,16 @@ impl Market {
             .types
             .iter()
             .map(|it| it.most.unwrap_or(u64::MAX).min(tasks.len() as u64))
+            .chain(
+                trace
+                    .cell
+                    .machines
+                    .iter()
+                    .skip(rented_count)
+                    .map(|kept| u64::from(kept.capacity.cpu.0 > 0)),
+            )
             .collect();
-        Ok(Self { trace, tasks, model, offers, most, present_cost, needed, cluster })
+        Ok(Self { trace, tasks, model, offers, rented_count, most, present_cost, needed, cluster })
     }
 
     const fn cell(&self) -> &Cell {
@@ -328,9 +345,10 @@ impl Market {
         greedy_cost: f64,
         failures: Vec<String>,
     ) -> CheapestReport {
-        let (machines, mut counts) = (slots(packing), vec![0; self.offers.len()]);
+        let (mut machines, mut counts) = (slots(packing), vec![0; self.rented_count]);
+        machines.retain(|slot| slot.machine.index() < self.rented_count);
         machines.iter().for_each(|slot| counts[slot.machine.index()] += 1);
-        let cost = self.cost(&machines);
+        let cost = self.cost_of(&counts);
         let nodes = machines
             .iter()
             .filter_map(|slot| Some(&self.cluster.as_ref()?.offering.nodes[slot.machine.index()]));

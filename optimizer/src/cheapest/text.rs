@@ -92,38 +92,42 @@ fn verdict(report: &CheapestReport, advice: &Advice) -> Vec<Fact<'static>> {
         return vec![("advised", format!("none: {reason}"))];
     };
     let cost = format!(
-        "{} on {}, {:.2} times the optimum",
+        "{} on {}{}",
         money(advised.cost),
         counted(advised.machines, "node"),
-        advised.ratio_to_optimum
+        advised
+            .ratio_to_optimum
+            .map_or(String::new(), |ratio| format!(", {ratio:.2} times the optimum"))
     );
-    let losses = match [Headroom::Node, Headroom::Zone].map(|loss| advice.headroom.contains(&loss))
-    {
-        [false, false] => "without headroom",
-        [true, false] => "also after losing a node",
-        [false, true] => "also after losing a zone",
-        [true, true] => "also after losing a node or a zone",
+    let loss = match [Headroom::Node, Headroom::Zone].map(|loss| advice.headroom.contains(&loss)) {
+        [false, false] => None,
+        [true, false] => Some("a node"),
+        [false, true] => Some("a zone"),
+        [true, true] => Some("a node or a zone"),
     };
     let trials = match advised.trial_count {
         0 => format!(
             "no cheaper mix passed under {scheduler}, so the advice is to keep the present nodes"
         ),
         count => format!(
-            "{scheduler} placed {} in all {count} orders, {losses}",
+            "{scheduler} placed {} in all {count} orders",
             counted(report.task_count, "pod")
         ),
     };
-    let mut facts = vec![("advised", cost), ("trials", trials)];
     let exposed = &advised.exposed_pods;
-    if !exposed.is_empty() {
-        let names = exposed[..exposed.len().min(NAME_COUNT_MAX)].join(", ");
-        facts.push((
-            "except for",
-            format!(
-                "{} whose volumes or rules may need the lost zone, such as {names}",
-                counted(exposed.len(), "pod")
-            ),
-        ));
-    }
-    facts
+    let headroom = match loss {
+        None => "none".to_owned(),
+        Some(loss) if exposed.is_empty() => format!("all pods found room after losing {loss}"),
+        Some(loss) => format!(
+            "incomplete: after losing {loss}, volumes or rules may strand {}, such as {}",
+            counted(exposed.len(), "pod"),
+            exposed[..exposed.len().min(NAME_COUNT_MAX)].join(", ")
+        ),
+    };
+    vec![
+        ("advised", cost),
+        ("trials", trials),
+        ("left pending", advice.stranded_pod.clone().unwrap_or_default()),
+        ("headroom", headroom),
+    ]
 }

@@ -22,6 +22,9 @@ use crate::interrupt;
 /// The most nodes whose loss one trial tries. The trials take turns among the nodes of a larger mix.
 const LOSS_COUNT_MAX: usize = 8;
 
+/// After each loss the scheduler reads the history of all earlier trials again, so a session serves only so many trials.
+const TRIALS_PER_SESSION: usize = 16;
+
 /// The number of nodes of each offer.
 pub(super) type Counts = Vec<usize>;
 
@@ -108,7 +111,11 @@ impl<'m> Trials<'m> {
         options: &'m AdviceOptions,
     ) -> Self {
         let AdviceOptions { seed, accounting, .. } = *options;
-        let offers = Snapshot::empty(market.cell(), &Slot::all(market.cell()), accounting);
+        let offers = Snapshot::empty(
+            market.cell(),
+            &Slot::all(market.cell())[..market.rented_count],
+            accounting,
+        );
         Self {
             market,
             cluster,
@@ -168,12 +175,15 @@ impl<'m> Trials<'m> {
     /// Tries a mix in all orders.
     pub(super) fn check(&mut self, counts: &[usize]) -> Result<Success, Failure> {
         let nodes = nodes_of(counts);
-        if nodes.is_empty() {
+        if nodes.is_empty() && self.cluster.offering.kept.nodes.is_empty() {
             return Err(Failure { stranded: self.market.tasks.clone(), ..Failure::default() });
         }
         self.create_daemons(&nodes);
         let (mut session, mut success) = (self.start(&nodes), Success::default());
         let failed = (0..self.orders.len()).find_map(|number| {
+            if !self.headroom.is_empty() && (number + 1).is_multiple_of(TRIALS_PER_SESSION) {
+                session = self.start(&nodes);
+            }
             Some((number, self.trial(&mut session, number, &mut success).err()?))
         });
         drop(session);
@@ -195,7 +205,10 @@ impl<'m> Trials<'m> {
         let order = &self.orders[number];
         let places_in = |session: &Session<'_, '_>| {
             Vec::from_iter(
-                order.iter().filter_map(|&task| Some((task, session.snapshot().placement(task)?))),
+                order
+                    .iter()
+                    .chain(&self.cluster.offering.kept.mobile)
+                    .filter_map(|&task| Some((task, session.snapshot().placement(task)?))),
             )
         };
         let mut stranded = order.clone();
@@ -227,7 +240,7 @@ impl<'m> Trials<'m> {
         }
         order.iter().for_each(|&task| lift(session, task));
         if number == 0 {
-            success.places = places;
+            success.places = places[..order.len()].to_vec();
         }
         Ok(())
     }
@@ -283,6 +296,7 @@ impl<'m> Trials<'m> {
         nodes.extend(0..counts.len());
         self.create_daemons(&nodes);
         let mut session = self.start(&nodes);
+        self.cluster.offering.kept.mobile.iter().for_each(|&task| lift(&mut session, task));
         failure
             .places
             .iter()

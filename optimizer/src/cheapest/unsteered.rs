@@ -51,7 +51,7 @@ impl<'m> Search<'m> {
         lower_bound: f64,
     ) -> Self {
         let model = &market.model;
-        let mut useful = vec![Vec::new(); market.offers.len()];
+        let mut useful = vec![Vec::new(); market.rented_count];
         for resource in (0..model.physical_count)
             .filter(|&resource| ["cpu", "ram", "pods"].contains(&&*model.resources[resource]))
         {
@@ -137,6 +137,9 @@ impl<'m> Search<'m> {
         let mut blind_round_count = 0;
         loop {
             let cost = self.market.cost_of(&counts);
+            if cost > cost_max {
+                return None;
+            }
             self.tried.insert(counts.clone());
             let failure = match self.trials.check(&counts) {
                 Ok(success) => return Some(Found { counts, cost, success }),
@@ -152,7 +155,6 @@ impl<'m> Search<'m> {
                     .collect();
             }
             if blind_round_count > BLIND_ROUND_COUNT_MAX
-                || cost > cost_max
                 || counts.iter().sum::<usize>() > node_count_max
             {
                 return None;
@@ -171,7 +173,7 @@ impl<'m> Search<'m> {
     ) -> Option<Counts> {
         let Market { offers, model, tasks, .. } = self.market;
         let in_use = BTreeSet::from_iter(
-            (0..offers.len())
+            (0..self.optimum.len())
                 .filter(|&offer| self.optimum[offer] > 0)
                 .map(|offer| offers[offer].of_type),
         );
@@ -194,7 +196,9 @@ impl<'m> Search<'m> {
         };
         for (task, remedies) in failure.stranded.iter().zip(remedies) {
             let Some(offer) = choose(&grown, remedies) else { continue };
-            let demand = &model.tasks[model.shape_of_task[tasks.binary_search(task).ok()?]?].demand;
+            // The model does not have the pods of kept nodes.
+            let Ok(position) = tasks.binary_search(task) else { continue };
+            let demand = &model.tasks[model.shape_of_task[position]?].demand;
             let shares = demand
                 .iter()
                 .zip(&model.machines[offers[offer].shape].capacity)
@@ -240,15 +244,45 @@ impl<'m> Search<'m> {
                 .map(|(&count, shares)| count as f64 * shares[resource])
                 .sum()
         };
-        (0..self.useful[0].len()).map(of).fold(f64::MAX, f64::min)
+        (0..self.useful.first().map_or(0, Vec::len)).map(of).fold(f64::MAX, f64::min)
     }
 
-    /// Returns the mixes in which some nodes of an offer are gone, or exchanged for cheaper ones of their pool and zone. Those that
+    /// Returns the mixes in which two nodes of different offers become the roomiest one that costs less than both.
+    fn mergers(&self, counts: &[usize]) -> BTreeSet<Counts> {
+        let (offers, nodes) = (&self.market.offers, &self.cluster.offering.nodes);
+        let used = || (0..counts.len()).filter(|&offer| counts[offer] > 0);
+        let mut mergers = BTreeSet::new();
+        for one in used() {
+            for other in
+                used().filter(|&other| other != one && nodes[other].pool == nodes[one].pool)
+            {
+                let mut fewer = counts.to_vec();
+                fewer[one] -= 1;
+                fewer[other] -= 1;
+                let price_max = (offers[one].price + offers[other].price) * (1.0 - TOLERANCE);
+                let suits = |&new: &usize| {
+                    nodes[new].group == nodes[one].group
+                        && offers[new].price < price_max
+                        && self.cluster.can_add(&fewer, new, 1)
+                };
+                let merged = (0..counts.len()).filter(suits).map(|new| {
+                    let mut merged = fewer.clone();
+                    merged[new] += 1;
+                    merged
+                });
+                mergers.extend(merged.max_by_key(|merged| self.room(merged).to_bits()));
+            }
+        }
+        mergers
+    }
+
+    /// Returns the mergers, and the mixes in which some nodes of an offer are gone,
+    /// or exchanged for cheaper ones of their pool and zone. Those that
     /// lose the least room for what they save come first.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "counts of nodes")]
     fn cheaper_neighbours(&self, mix: &Found) -> Vec<Counts> {
         let (offers, nodes) = (&self.market.offers, &self.cluster.offering.nodes);
-        let mut neighbours = BTreeSet::new();
+        let mut neighbours = self.mergers(&mix.counts);
         for (old, &count) in mix.counts.iter().enumerate() {
             for gone in [1, 2, count / 16, count / 4, count]
                 .into_iter()
@@ -256,7 +290,7 @@ impl<'m> Search<'m> {
             {
                 let mut fewer = mix.counts.clone();
                 fewer[old] -= gone;
-                for new in (0..offers.len())
+                for new in (0..self.optimum.len())
                     .filter(|&new| new != old && nodes[new].group == nodes[old].group)
                 {
                     let affordable = (gone as f64 * offers[old].price * (1.0 - TOLERANCE)
@@ -274,7 +308,10 @@ impl<'m> Search<'m> {
         }
         let mut neighbours = Vec::from_iter(neighbours.into_iter().filter(|counts| {
             let has_one_of = |offers: &Vec<bool>| {
-                offers.iter().zip(counts).any(|(&is_in, &count)| is_in && count > 0)
+                offers
+                    .iter()
+                    .enumerate()
+                    .any(|(offer, &is_in)| is_in && counts.get(offer) != Some(&0))
             };
             self.market.cost_of(counts) >= self.lower_bound
                 && !self.tried.contains(counts)

@@ -1,6 +1,5 @@
 //! The command `optimizer compact --catalogue`.
 
-use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::slice::from_ref;
 
@@ -88,9 +87,8 @@ pub(crate) fn run_cheapest(
         note(NAME, &warning);
     }
     let market = Market::new(trace, &catalogue, &options)?;
-    let zones = BTreeSet::from_iter(market.trace.cell.machines.iter().map(|offer| &offer.power));
     ensure!(
-        !advice.headroom.contains(&Headroom::Zone) || zones.len() > 1 && !zones.contains(&None),
+        !advice.headroom.contains(&Headroom::Zone) || market.has_several_zones(),
         "--headroom zone needs workers in several zones, each with the label topology.kubernetes.io/zone"
     );
     let mut has_mix = true;

@@ -194,3 +194,101 @@ fn kept_nodes_cost_nothing_but_count_in_the_trials() {
     assert!(report["task_count"] == 3 && report["present_cost"] == 1.0, "{report}");
     assert_eq!(report["advised"]["cost"], 3.0);
 }
+
+fn labelled(mut node: Value, key: &str, value: &str) -> Value {
+    node["metadata"]["labels"][key] = value.into();
+    node
+}
+
+#[test]
+fn a_kept_worker_lends_its_room_and_may_fail() {
+    let mut pinned = pod("pinned", "a1", 1.0);
+    pinned["spec"]["nodeSelector"][HOST] = "a1".into();
+    let cluster = |cores| {
+        [
+            node("a1"),
+            node("a2"),
+            pinned.clone(),
+            pod("beside", "a1", 2.0),
+            pod("other", "a2", cores),
+        ]
+    };
+    let fitting = report(&cluster(1.0), ONE_TYPE, "");
+    assert_eq!(json!([costs(&fitting), fitting["lower_bound"]]), json!([[0.0, 0.0], 0.0]));
+
+    let guarded = report(
+        &cluster(1.0),
+        "type,cpu,ram,price usual,4,16Gi,1 tiny,1,4Gi,0.1",
+        "--headroom node",
+    );
+    assert_eq!(guarded["advised"]["cost"], 1.0);
+    assert_eq!(guarded["advised"]["exposed_pods"], json!(["default/pinned"]));
+    assert!(guarded["notes"].to_string().contains("a2: default/other has no controller"));
+    assert_eq!(costs(&report(&cluster(2.0), ONE_TYPE, "")), json!([1.0, 1.0]));
+}
+
+#[test]
+fn a_running_pod_moves_to_no_other_platform_and_into_no_cordoned_pool() {
+    let model = |home: Value, other: Value| {
+        report(&[other, home, pod("web", "a2", 1.0)], ONE_TYPE, "")["offers"].clone()
+    };
+    for [key, own, other] in [
+        ["kubernetes.io/os", "linux", "windows"],
+        ["kubernetes.io/arch", "arm64", "amd64"],
+        ["karpenter.sh/capacity-type", "on-demand", "spot"],
+    ] {
+        let offers = model(
+            labelled(labelled(node("a2"), "agentpool", "z"), key, own),
+            labelled(node("a1"), key, other),
+        );
+        assert_eq!(offers[0]["like_node"], "a2", "{key}");
+    }
+    let mut cordoned = node("a1");
+    cordoned["spec"]["unschedulable"] = true.into();
+    assert_eq!(model(labelled(node("a2"), "agentpool", "z"), cordoned)[0]["like_node"], "a2");
+}
+
+#[test]
+fn a_pod_is_as_large_as_its_replacement() {
+    let mut old = pod("web-0", "a", 1.0);
+    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "web", "uid": "u", "controller": true});
+    old["metadata"]["ownerReferences"] = json!([owner]);
+    let cluster = [
+        node("a"),
+        old,
+        controller("StatefulSet", "web", &with_request(3.0, json!({}))),
+        pod("other", "a", 2.0),
+    ];
+    assert_eq!(costs(&report(&cluster, ONE_TYPE, "")), json!([2.0, 2.0]));
+}
+
+#[test]
+fn amazons_pod_limits_come_in_steps() {
+    for (present, its_limit, new, limit) in [
+        ("m5.4xlarge", 234, "m5.2xlarge", 58),
+        ("m5.4xlarge", 110, "c5.large", 29),
+        ("t3.small", 11, "t3a.small", 8),
+        ("m5.large", 29, "m5.4xlarge", 110),
+        ("m5.large", 110, "c5.large", 110),
+        ("m5.xlarge", 20, "c5.large", 20),
+    ] {
+        let mut node = labelled(node("a"), TYPE, present);
+        node["status"]["allocatable"]["pods"] = its_limit.into();
+        let report = report(
+            &[node, pod("web", "a", 1.0)],
+            &format!("what,cpu,ram {new},2,8Gi"),
+            "--columns catalogue.type=what",
+        );
+        assert_eq!(report["offers"][0]["pods"], limit, "{new} beside {present}");
+    }
+}
+
+#[test]
+fn a_spread_counts_kept_pods_in_the_trials_and_the_optimum_admits_that_it_does_not() {
+    let mut pinned = labelled(pod("pinned", "a", 1.0), "app", "web");
+    pinned["spec"]["nodeSelector"][HOST] = "a".into();
+    let web = deployment("web", 2, 1.0, spread("web", ZONE));
+    let report = report(&[node("a"), node("b"), node("c"), pinned, web], ONE_TYPE, "");
+    assert_eq!(costs(&report).to_string(), "[0.0,2.0]");
+    assert!(report["notes"].to_string().contains("the optimum may be too low"));
+}

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::{Eviction, JobRetries};
-use cell::kube::{Affinity, Pod, Selector, SpreadConstraint, UnsatisfiableAction};
+use cell::kube::{Affinity, Amounts, Pod, Selector, SpreadConstraint, UnsatisfiableAction};
 
 use super::Assembly;
 use crate::error::quoted;
@@ -52,6 +52,7 @@ impl Assembly<'_, '_> {
         {
             *attached.entry(driver.clone()).or_default() += 1;
         }
+        let replacement = maker.and_then(|maker| self.admitted(&maker.template, Some(maker)).ok());
         let protection =
             live.marks.protection.as_ref().map(|mark| format!("has the annotation {mark}"));
         let is_of =
@@ -70,7 +71,7 @@ impl Assembly<'_, '_> {
                 .or_else(|| of_controller(live, maker))
                 .or_else(|| self.of_order(live, maker?))
                 .or_else(|| self.unmodelled(live, !attached.is_empty()))
-                .or_else(|| self.of_replacement(holds, maker?))
+                .or_else(|| of_replacement(holds, replacement.as_ref(), maker?))
         };
         let job = maker.and_then(|maker| match maker.tolerance {
             Tolerance::Retries(left) => {
@@ -83,6 +84,9 @@ impl Assembly<'_, '_> {
             local_data: live.marks.local_data.as_deref().map(quoted),
             has_empty_dir: live.marks.has_empty_dir,
             claims_device: live.template.claim_count > 0,
+            larger_request: replacement
+                .map(|new| new.requests())
+                .filter(|wanted| first_larger(wanted, &holds.requests()).is_some()),
             job,
             attached,
         }
@@ -112,45 +116,49 @@ impl Assembly<'_, '_> {
             return None;
         })
     }
+}
 
-    /// Says how the pod that a controller would create is harder to place than the present one.
-    fn of_replacement(&self, present: &Pod, maker: &Controller) -> Option<String> {
-        let Ok(new) = self.admitted(&maker.template, Some(maker)) else {
-            return Some(
-                "would be replaced by a pod whose PriorityClass is not in the dump".to_owned(),
-            );
-        };
-        let (wanted, held) = (new.requests(), present.requests());
-        let usual = [
-            ("CPU", wanted.cpu, held.cpu),
-            ("memory", wanted.memory, held.memory),
-            ("ephemeral storage", wanted.ephemeral, held.ephemeral),
-        ];
-        let extended = wanted
-            .scalar
-            .iter()
-            .map(|(name, amount)| (name.as_str(), Some(*amount), held.scalar.get(name).copied()));
-        if let Some((resource, ..)) = usual
-            .into_iter()
-            .chain(extended)
-            .find(|(_, wanted, held)| wanted.unwrap_or(0) > held.unwrap_or(0))
-        {
-            return Some(format!("would be replaced by a pod that requests more {resource}"));
-        }
-        // The templates of these rarely change, so a further toleration of the pod was added at admission, and will be again.
-        let keeps_tolerations =
-            matches!(maker.origin.identity.kind, Kind::ReplicaSet | Kind::Deployment | Kind::Job)
-                || present.tolerations.iter().all(|toleration| {
-                    new.tolerations.contains(toleration)
-                        || toleration.key.starts_with("node.kubernetes.io/")
-                        || held.scalar.contains_key(&toleration.key)
-                });
-        (!keeps_tolerations
-            || maker.template.is_gated
-            || maker.template.claim_count > 0
-            || has_further_rules(&new, present))
-        .then(|| "would be replaced by a pod with other scheduling rules".to_owned())
+/// Says how the pod that a controller would create is harder to place than the present one.
+fn of_replacement(present: &Pod, new: Option<&Pod>, maker: &Controller) -> Option<String> {
+    let Some(new) = new else {
+        return Some(
+            "would be replaced by a pod whose PriorityClass is not in the dump".to_owned(),
+        );
+    };
+    let (wanted, held) = (new.requests(), present.requests());
+    if let Some(resource) = first_larger(&wanted, &held) {
+        return Some(format!("would be replaced by a pod that requests more {resource}"));
     }
+    // The templates of these rarely change, so a further toleration of the pod was added at admission, and will be again.
+    let keeps_tolerations =
+        matches!(maker.origin.identity.kind, Kind::ReplicaSet | Kind::Deployment | Kind::Job)
+            || present.tolerations.iter().all(|toleration| {
+                new.tolerations.contains(toleration)
+                    || toleration.key.starts_with("node.kubernetes.io/")
+                    || held.scalar.contains_key(&toleration.key)
+            });
+    (!keeps_tolerations
+        || maker.template.is_gated
+        || maker.template.claim_count > 0
+        || has_further_rules(new, present))
+    .then(|| "would be replaced by a pod with other scheduling rules".to_owned())
+}
+
+/// Names a resource of which more is wanted than held.
+fn first_larger<'a>(wanted: &'a Amounts, held: &Amounts) -> Option<&'a str> {
+    let usual = [
+        ("CPU", wanted.cpu, held.cpu),
+        ("memory", wanted.memory, held.memory),
+        ("ephemeral storage", wanted.ephemeral, held.ephemeral),
+    ];
+    let extended = wanted
+        .scalar
+        .iter()
+        .map(|(name, amount)| (name.as_str(), Some(*amount), held.scalar.get(name).copied()));
+    usual
+        .into_iter()
+        .chain(extended)
+        .find_map(|(name, wanted, held)| (wanted.unwrap_or(0) > held.unwrap_or(0)).then_some(name))
 }
 
 /// Says why a pod's controller may not replace it. A pod without any controller is left to `--force`.

@@ -2,40 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use cell::kube::{HOSTNAME, Node, Objects, Pod, UnsatisfiableAction};
+use cell::kube::{Node, Objects, Pod};
 use cell::{Bytes, Cell, Job, JobId, JobKind, MilliCpu, Priority, Resources, Task, UserId};
 
 use super::daemons::is_daemon;
 use super::{OfferedNode, Offering};
 use crate::catalogue::set_machines;
-use crate::manifests::daemon::may_run;
+
 use crate::manifests::node::{machine, unsigned};
 
-fn all_pods(kube: &mut Objects) -> impl Iterator<Item = &mut Pod> {
-    kube.pods.iter_mut().chain(kube.live.specs.iter_mut().map(|spec| &mut spec.pod))
-}
-
 impl Offering {
-    /// Gives a cluster one machine for each offer, from which the requests of its daemons are subtracted.
-    pub fn furnish_for_packing(&self, cell: &mut Cell) {
-        let kube =
-            self.replace_nodes(cell, self.nodes.iter().map(OfferedNode::without_daemons).collect());
-        // This cell has neither daemons nor kept pods, so an affinity to them could never be met. The trials check it.
-        let absent: BTreeSet<_> = self
+    /// Gives a cluster one machine for each offer, from which the requests of its daemons are subtracted. If `has_kept_nodes`, the
+    /// free room of each kept node follows as a machine.
+    pub fn furnish_for_packing(&self, cell: &mut Cell, has_kept_nodes: bool) {
+        let kube = cell.kube.as_deref().expect("it is a cluster");
+        let present = kube.nodes.clone();
+        let kept = self
             .kept
-            .pods
+            .nodes
             .keys()
-            .map(|&task| kube.pod_of(task))
-            .chain(&self.daemons)
-            .map(|pod| pod.labels.clone())
-            .collect();
-        for pod in all_pods(kube) {
-            pod.affinity.required.retain(|term| {
-                term.selector
-                    .as_ref()
-                    .is_none_or(|selector| !absent.iter().any(|labels| selector.matches(labels)))
-            });
-        }
+            .filter(|_| has_kept_nodes)
+            .map(|&machine| self.kept.free_room(kube, machine));
+        let nodes = self.nodes.iter().map(OfferedNode::without_daemons).chain(kept).collect();
+        self.forget_kept_pods(self.replace_nodes(cell, nodes), &present);
     }
 
     /// Gives a cluster one whole node for each offer, followed by the kept nodes. Its last jobs are the [`daemons`](Self::daemons), with one task each.
@@ -67,30 +56,11 @@ impl Offering {
             .collect();
         daemons.into_iter().for_each(|job| cell.jobs[job.index()].tied_to_machines = true);
         set_machines(cell, nodes.iter().map(|node| machine(node).0).collect());
-        let present = std::mem::replace(&mut kube.nodes, nodes);
+        self.prepare_pods(cell, &mut kube);
+        kube.nodes = nodes;
         kube.live.pods.values_mut().for_each(|pod| pod.nominated = None);
-        all_pods(&mut kube).for_each(|pod| self.keep_domains(pod, &present));
-        cell.kube.insert(kube)
-    }
 
-    /// Makes a pod's hard spread constraints count the present zones even if a mix has no node in them. A mix with one zone would
-    /// otherwise satisfy them all.
-    fn keep_domains(&self, pod: &mut Pod, present: &[Node]) {
-        for position in 0..pod.spread.len() {
-            let spread = &pod.spread[position];
-            if spread.when_unsatisfiable != UnsatisfiableAction::DoNotSchedule
-                || spread.topology_key == HOSTNAME
-            {
-                continue;
-            }
-            let domain = |node: &Node| node.labels.get(&spread.topology_key).cloned();
-            let allowed =
-                self.nodes.iter().map(|offer| &offer.node).filter(|node| may_run(pod, node));
-            let offered: BTreeSet<String> = allowed.filter_map(domain).collect();
-            let count = offered.intersection(&present.iter().filter_map(domain).collect()).count();
-            pod.spread[position].min_domains =
-                spread.min_domains.max(i64::try_from(count).unwrap_or(1));
-        }
+        cell.kube.insert(kube)
     }
 }
 

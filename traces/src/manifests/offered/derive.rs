@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use cell::kube::{Container, HOSTNAME, Labels, Node, ZONE, sum_of_containers};
+use cell::kube::{HOSTNAME, Labels, Node, ZONE};
 
 use super::daemons::Daemons;
 use super::pools::{ARCH, Group, OLD_INSTANCE_TYPE, describes_hardware, has_gpus, shared_labels};
-use super::sizes::Sizes;
-use super::{OfferedNode, architecture};
+use super::sizes::{Sizes, total};
+use super::{OfferedNode, type_names};
 use crate::catalogue::{INSTANCE_TYPE, Listed};
 
 pub(super) struct Deriver<'a> {
@@ -121,12 +121,14 @@ impl Deriver<'_> {
                 .iter()
                 .filter(|key| describes_hardware(key) && !node.labels.contains_key(**key));
             assumptions.extend(unknown.map(|key| format!("no label {key}")));
+            if !node.labels.contains_key(ARCH) && known_architecture(listed, peers) == Some("arm64")
+            {
+                assumptions
+                    .push("an architecture that suits the pods, although it is Arm".to_owned());
+            }
         }
         let daemons = self.daemons.on(&[&node, &with_pools_hardware], models);
-        let requests = daemons.iter().map(|&daemon| Container {
-            requests: self.daemons.pods[daemon].requests(),
-            ..Container::default()
-        });
+
         OfferedNode {
             node,
             of_type,
@@ -134,9 +136,8 @@ impl Deriver<'_> {
             pool: group.pool_name.clone(),
             model: models[0].name.clone(),
             present: in_group.iter().map(|node| node.name.clone()).collect(),
-            daemon_requests: sum_of_containers(&Vec::from_iter(requests), &[], |daemon| {
-                daemon.requests.clone()
-            }),
+            daemon_requests: total(daemons.iter().map(|&daemon| &self.daemons.pods[daemon])),
+            is_retired: group.pool.iter().all(|node| node.unschedulable),
             daemons,
             assumptions,
         }
@@ -163,5 +164,5 @@ fn known_architecture<'a>(listed: &Listed, peers: &[&'a Node]) -> Option<&'a str
         .iter()
         .find_map(|node| node.labels.get(ARCH))
         .map(String::as_str)
-        .or_else(|| architecture::by_name(&listed.type_name))
+        .or_else(|| type_names::architecture(&listed.type_name))
 }

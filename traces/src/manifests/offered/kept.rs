@@ -6,6 +6,7 @@ use cell::kube::{Node, Objects};
 use cell::{Cell, MachineId, TaskId};
 
 use super::daemons::{home, is_daemon};
+use super::sizes::{room_left, total};
 use crate::manifests::daemon::may_run;
 
 const CONTROL_PLANE: [&str; 3] = ["control-plane", "master", "controlplane"];
@@ -31,6 +32,10 @@ pub struct Kept {
     pub nodes: BTreeMap<MachineId, String>,
     /// The pods on them, and with `None` the pending pods that only they could run.
     pub pods: BTreeMap<TaskId, Option<MachineId>>,
+    /// Those of the pods that no new node could run.
+    pub pinned: BTreeSet<TaskId>,
+    /// Those of the pods that need a new node if their own fails.
+    pub mobile: BTreeSet<TaskId>,
 }
 
 fn may_run_with_volumes(kube: &Objects, task: TaskId, node: &Node) -> bool {
@@ -73,11 +78,39 @@ impl Kept {
             for machine in (0..kube.nodes.len()).map(MachineId::from_index).filter(needs) {
                 self.nodes.entry(machine).or_insert_with(|| format!("{name} {problem}"));
                 self.pods.insert(task, None);
+                self.pinned.insert(task);
             }
         }
         let homes = cell.tasks().map(|(task, ..)| (task, home(cell, task)));
         self.pods.extend(
             homes.filter(|(_, home)| home.is_some_and(|home| self.nodes.contains_key(&home))),
         );
+        for (&task, home) in self
+            .pods
+            .iter()
+            .filter(|(task, _)| !self.pinned.contains(task) && !is_daemon(cell, kube, **task))
+        {
+            self.mobile
+                .extend(home.filter(|home| !is_virtual(&kube.nodes[home.index()])).and(Some(task)));
+        }
+    }
+
+    /// Returns the room that a kept node has for further pods. A virtual node and a tainted control plane have none.
+    pub(super) fn free_room(&self, kube: &Objects, machine: MachineId) -> Node {
+        let node = &kube.nodes[machine.index()];
+        if is_virtual(node) || is_control_plane(node) && !node.taints.is_empty() {
+            return Node {
+                name: node.name.clone(),
+                unschedulable: true,
+                pods: 0,
+                ..Node::default()
+            };
+        }
+        let pods = self
+            .pods
+            .iter()
+            .filter(|(_, home)| **home == Some(machine))
+            .map(|(&task, _)| kube.pod_of(task));
+        room_left(node, &total(pods.clone()), pods.count())
     }
 }

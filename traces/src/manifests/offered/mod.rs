@@ -1,20 +1,22 @@
 //! The nodes that the types of a catalogue would be in a cluster. `docs/reference/cheapest-cluster.md` has the rules.
 //!
 //! `pools` groups the present nodes, and `derive` makes a node of each type for each group, with the help of `sizes`,
-//! `daemons` and `architecture`. `kept` finds the nodes that stay, and `cells` puts the offers into a cell.
+//! `daemons` and `type_names`. `kept` finds the nodes that stay, `workload` prepares the pods that move,
+//! and `cells` puts the offers into a cell.
 
-mod architecture;
 mod cells;
 mod daemons;
 mod derive;
 pub(crate) mod kept;
 mod pools;
 mod sizes;
+mod type_names;
+mod workload;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::kube::{Amounts, Node, Objects, Pod, ZONE};
-use cell::{Cell, MachineId};
+use cell::{Cell, JobId, MachineId};
 
 use self::daemons::{Daemons, is_daemon};
 use self::derive::Deriver;
@@ -39,6 +41,8 @@ pub struct Offering {
     pub notes: Vec<String>,
     /// The labels on which the workload's rules depend.
     read_keys: Vec<String>,
+    /// For some jobs, the labels of nodes that they stay away from although their rules allow them.
+    pub avoided: BTreeMap<JobId, Vec<(String, String)>>,
 }
 
 /// A type in one pool and zone. This is unstable.
@@ -59,6 +63,8 @@ pub struct OfferedNode {
     /// Its positions in [`Offering::daemons`].
     pub daemons: Vec<usize>,
     daemon_requests: Amounts,
+    /// Whether all nodes of its pool are cordoned.
+    is_retired: bool,
     /// What neither the dump nor the catalogue says about it, as objects of "is assumed to have".
     pub assumptions: Vec<String>,
 }
@@ -76,24 +82,9 @@ impl OfferedNode {
         })
     }
 
-    /// Returns the node with the room that its daemons leave, which is no pod if they do not fit.
+    /// Returns the node with the room that its daemons leave.
     fn without_daemons(&self) -> Node {
-        let (mut node, asked) = (self.node.clone(), &self.daemon_requests);
-        let has = &mut node.allocatable;
-        let usual = [
-            (&mut has.cpu, asked.cpu),
-            (&mut has.memory, asked.memory),
-            (&mut has.ephemeral, asked.ephemeral),
-        ];
-        let usual = usual.into_iter().filter_map(|(has, asked)| has.as_mut().zip(asked));
-        let extended =
-            has.scalar.iter_mut().filter_map(|(name, has)| Some((has, *asked.scalar.get(name)?)));
-        for (has, asked) in usual.chain(extended) {
-            node.pods *= i64::from(asked <= *has);
-            *has = (*has - asked).max(0);
-        }
-        node.pods = node.pods.saturating_sub_unsigned(self.daemons.len() as u64).max(0);
-        node
+        sizes::room_left(&self.node, &self.daemon_requests, self.daemons.len())
     }
 }
 
@@ -191,18 +182,25 @@ impl Offering {
             .iter_mut()
             .for_each(|offer| offer.present.retain(|name| counted.insert(name.clone())));
         let daemons = deriver.daemons.pods;
-        Some(Self {
+        let mut offering = Self {
+            avoided: BTreeMap::new(),
             nodes,
             daemons,
             kept,
             present_cost,
             notes,
-            read_keys: read_keys.into_iter().map(str::to_owned).collect(),
-        })
+            read_keys: read_keys.into_iter().chain([ARCH, pools::OS]).map(str::to_owned).collect(),
+        };
+        offering.avoid_untried_platforms(
+            cell,
+            kube,
+            catalogue.types.iter().any(|listed| listed.labels.contains_key(ARCH)),
+        );
+        Some(offering)
     }
 
     /// Drops each new offer for which its pool and zone have one that is as cheap, as large and unlimited in number. Most types of
-    /// a price list go.
+    /// a price list go. So do the offers of a wholly cordoned pool, if another pool can take over.
     pub fn drop_dominated(&mut self, catalogue: &Catalogue) {
         let rooms = Vec::from_iter(self.nodes.iter().map(OfferedNode::without_daemons));
         let prices = Vec::from_iter(
@@ -211,7 +209,13 @@ impl Offering {
         let dominates = |better: usize, worse: usize| {
             let (large, small) = (&rooms[better], &rooms[worse]);
             let (has, needs) = (&large.allocatable, &small.allocatable);
-            self.nodes[better].group == self.nodes[worse].group
+            let takes_over = self.nodes[worse].is_retired
+                && !self.nodes[better].is_retired
+                && large.taints == small.taints
+                && !pools::is_spot(large);
+            (self.nodes[better].group == self.nodes[worse].group
+                && self.nodes[worse].present.is_empty()
+                || takes_over)
                 && prices[better] <= prices[worse]
                 && has.cpu >= needs.cpu
                 && has.memory >= needs.memory
@@ -223,7 +227,7 @@ impl Offering {
                 && self.read_keys.iter().all(|key| large.labels.get(key) == small.labels.get(key))
         };
         let mut stays = vec![true; rooms.len()];
-        for worse in (0..rooms.len()).rev().filter(|&offer| self.nodes[offer].present.is_empty()) {
+        for worse in (0..rooms.len()).rev() {
             stays[worse] = !(0..rooms.len())
                 .any(|better| better != worse && stays[better] && dominates(better, worse));
         }

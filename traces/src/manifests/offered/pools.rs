@@ -8,7 +8,7 @@ use crate::catalogue::INSTANCE_TYPE;
 use crate::manifests::node::gpu_count;
 
 pub(super) const ARCH: &str = "kubernetes.io/arch";
-const OS: &str = "kubernetes.io/os";
+pub(super) const OS: &str = "kubernetes.io/os";
 pub(super) const OLD_INSTANCE_TYPE: &str = "beta.kubernetes.io/instance-type";
 
 /// The labels in which providers and installers name a node's pool.
@@ -23,6 +23,15 @@ const POOL_LABELS: [&str; 10] = [
     "kops.k8s.io/instancegroup",
     "doks.digitalocean.com/node-pool",
     "worker.gardener.cloud/pool",
+];
+
+/// The labels of nodes that their provider may take away.
+pub(super) const SPOT_LABELS: [(&str, &str); 5] = [
+    ("karpenter.sh/capacity-type", "spot"),
+    ("eks.amazonaws.com/capacityType", "SPOT"),
+    ("cloud.google.com/gke-spot", "true"),
+    ("cloud.google.com/gke-preemptible", "true"),
+    ("kubernetes.azure.com/scalesetpriority", "spot"),
 ];
 
 /// The beginnings of labels that describe a type's hardware.
@@ -73,11 +82,15 @@ pub(super) fn type_of(node: &Node) -> Option<&str> {
         .map(String::as_str)
 }
 
+pub(super) fn is_spot(node: &Node) -> bool {
+    SPOT_LABELS.iter().any(|(key, value)| node.labels.get(*key).is_some_and(|own| own == value))
+}
+
 pub(super) fn has_gpus(node: &Node) -> bool {
     gpu_count(&node.allocatable).0 > 0
 }
 
-/// Returns what a new node has in common with a present one. The name is kept, to look up the present node by.
+/// Returns what a new node has in common with a present one. The name and the cordon still describe the present node.
 pub(super) fn as_model(node: &Node) -> Node {
     // The drivers of local volumes have labels of their own for a node's name.
     let names_node = |key: &str, value: &String| {
@@ -86,7 +99,7 @@ pub(super) fn as_model(node: &Node) -> Node {
                 .iter()
                 .any(|end| key.ends_with(end))
     };
-    let mut model = Node { unschedulable: false, images: BTreeMap::new(), ..node.clone() };
+    let mut model = Node { images: BTreeMap::new(), ..node.clone() };
     model.labels.retain(|key, value| !names_node(key, value));
     model.taints.retain(|taint| !PASSING_TAINTS.iter().any(|part| taint.key.contains(part)));
     model.taints.sort();
@@ -139,6 +152,7 @@ struct PoolKey<'a> {
     labels: Vec<Option<&'a String>>,
     taints: &'a [Taint],
     has_gpus: bool,
+    is_spot: bool,
 }
 
 /// Groups nodes that differ only in their type, as far as a pod that reads these labels can tell.
@@ -149,8 +163,12 @@ pub(super) fn groups<'a>(models: &'a [Node], read_keys: &BTreeSet<&str>) -> Vec<
     let mut pools: BTreeMap<PoolKey<'_>, BTreeMap<_, Vec<&Node>>> = BTreeMap::new();
     for node in models {
         let values = |keys: &[&str]| Vec::from_iter(keys.iter().map(|key| node.labels.get(*key)));
-        let key =
-            PoolKey { labels: values(&pool_keys), taints: &node.taints, has_gpus: has_gpus(node) };
+        let key = PoolKey {
+            labels: values(&pool_keys),
+            taints: &node.taints,
+            has_gpus: has_gpus(node),
+            is_spot: is_spot(node),
+        };
         pools.entry(key).or_default().entry(values(&zone_keys)).or_default().push(node);
     }
 

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::kube::{Amounts, Node, Objects, PODS_DEFAULT};
+use cell::kube::{Amounts, Container, Node, Objects, PODS_DEFAULT, Pod, sum_of_containers};
 
 use super::pools::type_of;
+use super::type_names::{amazon_pod_limit, has_amd_gpus};
 use crate::catalogue::{Catalogue, Listed};
 use crate::manifests::node::{GPUS, gpu_count};
 
@@ -61,6 +62,52 @@ fn least(nodes: &[&Node]) -> Amounts {
     }
 }
 
+/// Returns the sum of the requests of some pods.
+pub(super) fn total<'a>(pods: impl Iterator<Item = &'a Pod>) -> Amounts {
+    let as_containers = Vec::from_iter(
+        pods.map(|pod| Container { requests: pod.requests(), ..Container::default() }),
+    );
+    sum_of_containers(&as_containers, &[], |pod| pod.requests.clone())
+}
+
+/// Returns a node with the room that some pods leave, which is room for no pod if they do not fit.
+pub(super) fn room_left(node: &Node, asked: &Amounts, pod_count: usize) -> Node {
+    let mut node = node.clone();
+    let has = &mut node.allocatable;
+    let usual = [
+        (&mut has.cpu, asked.cpu),
+        (&mut has.memory, asked.memory),
+        (&mut has.ephemeral, asked.ephemeral),
+    ];
+    let usual = usual.into_iter().filter_map(|(has, asked)| has.as_mut().zip(asked));
+    let extended =
+        has.scalar.iter_mut().filter_map(|(name, has)| Some((has, *asked.scalar.get(name)?)));
+    for (has, asked) in usual.chain(extended) {
+        node.pods *= i64::from(asked <= *has);
+        *has = (*has - asked).max(0);
+    }
+    node.pods = node.pods.saturating_sub_unsigned(pod_count as u64).max(0);
+    node
+}
+
+/// Returns the pod limit of a type at Amazon, judging by a present node whether the network interfaces decide it.
+fn pod_limit_at_amazon(listed: &Listed, present: &Node) -> Option<i64> {
+    let present_type = type_of(present)?;
+    let (new, old) = (amazon_pod_limit(&listed.type_name)?, amazon_pod_limit(present_type)?);
+    let is_small = [".nano", ".micro", ".small", ".medium", ".large", ".xlarge", ".2xlarge"]
+        .iter()
+        .any(|size| present_type.ends_with(size));
+    Some(if is_small && [PODS_DEFAULT, 250].contains(&present.pods) {
+        // The pool uses prefix delegation, or another network plugin.
+        PODS_DEFAULT
+    } else if present.pods < old {
+        new.min(present.pods)
+    } else {
+        // Managed node groups stop at kubelet's default.
+        new.min(present.pods.max(PODS_DEFAULT))
+    })
+}
+
 fn has(node: &Node, resource: &str) -> bool {
     node.allocatable.scalar.get(resource).is_some_and(|amount| *amount > 0)
 }
@@ -108,6 +155,13 @@ impl<'a> Sizes<'a> {
                 .into_iter()
                 .find(|name| has(peers.first().unwrap_or(&pool[0]), name))
                 .unwrap_or(GPUS[0]);
+            let name = if listed.machine.attributes.values().any(|name| has_amd_gpus(name)) {
+                GPUS[1]
+            } else {
+                name
+            };
+            size.assumptions
+                .push(format!("{} {name} of a model that suits the pods", capacity.gpu_count));
             allocatable.scalar.insert(name.to_owned(), capacity.gpu_count.into());
         }
         if in_pool.is_empty() {
@@ -144,7 +198,9 @@ impl<'a> Sizes<'a> {
         });
         // Any other limit than kubelet's default may come from the type's network interfaces, of which a smaller type has fewer.
         let shares = [0, 1].map(|resource| scaled(nearest.pods, new[resource], old[resource]));
-        let pods = if nearest.pods == PODS_DEFAULT {
+        let pods = if let Some(limit) = pod_limit_at_amazon(listed, nearest) {
+            limit
+        } else if nearest.pods == PODS_DEFAULT {
             PODS_DEFAULT
         } else {
             shares.into_iter().fold(nearest.pods, i64::min)
