@@ -94,6 +94,15 @@ impl Volume {
         (super::ZONE, super::ZONE),
         (super::REGION, super::REGION),
     ];
+
+    /// Whether a node matches the volume's node affinity. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_affinity_to(&self, node: &super::Node) -> bool {
+        self.affinity
+            .as_ref()
+            .is_none_or(|terms| terms.iter().any(|term| term.matches(&node.name, &node.labels)))
+    }
 }
 
 impl Objects {

@@ -37,8 +37,10 @@ pub fn pod_name(cell: &Cell, task: TaskId) -> Option<String> {
     Some(format!("{}/{}", kube.pod_of(task).namespace, live.name))
 }
 
-/// Returns the name of a task's pod, or else of the task.
-fn shown_name(cell: &Cell, task: TaskId) -> String {
+/// Returns the name of a task's pod, or else of the task. This is unstable.
+#[doc(hidden)]
+#[must_use]
+pub fn shown_name(cell: &Cell, task: TaskId) -> String {
     pod_name(cell, task).unwrap_or_else(|| cell.task_name(task))
 }
 

@@ -3,16 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use cell::TaskId;
 use cell::kube::ZONE;
-use cell::{Cell, TaskId};
-use fauxmaster::internal::limit_moves;
-use fauxmaster::kube::pod_name;
+use fauxmaster::kube::shown_name;
 use scheduler::{Accounting, Draft, Policy, Snapshot};
 use serde::Serialize;
-use traces::catalogue::Catalogue;
-use traces::internal::Offering;
 
-use super::trials::{Counts, Trials, nodes_of};
+use super::cluster::Cluster;
+use super::trials::{Trials, nodes_of};
 use super::unsteered::{Found, Search};
 use super::{CheapestReport, Market, TOLERANCE, TypeReport};
 use crate::budget::Budget;
@@ -80,69 +78,7 @@ pub(crate) struct OfferReport {
     pods: i64,
 }
 
-/// The part of a [`Market`] that only a cluster has.
-#[derive(Debug)]
-pub(super) struct Cluster {
-    pub offering: Offering,
-    /// The cell for the trials.
-    pub cell: Cell,
-    /// The cell of the dump.
-    pub dumped: Cell,
-    pub type_names: Vec<String>,
-    /// The `max` of each type.
-    most: Vec<Option<u64>>,
-}
-
 impl Cluster {
-    /// Puts the offers in the place of a cell's nodes, if the cell is a cluster.
-    pub(super) fn furnish(cell: &mut Cell, catalogue: &Catalogue) -> Option<Self> {
-        limit_moves(cell);
-        let mut offering = Offering::of(catalogue, cell)?;
-        offering.drop_dominated(catalogue);
-        let (dumped, mut for_trials) = (cell.clone(), cell.clone());
-        offering.furnish_for_trials(&mut for_trials);
-        offering.furnish_for_packing(cell, true);
-        let types = || catalogue.types.iter();
-        Some(Self {
-            offering,
-            cell: for_trials,
-            dumped,
-            type_names: types().map(|listed| listed.machine.name.clone()).collect(),
-            most: types().map(|listed| listed.most).collect(),
-        })
-    }
-
-    /// Whether `max` allows so many more nodes of an offer.
-    pub(super) fn can_add(&self, counts: &[usize], offer: usize, added: usize) -> bool {
-        let nodes = &self.offering.nodes;
-        let of_type =
-            nodes.iter().zip(counts).filter(|(other, _)| other.of_type == nodes[offer].of_type);
-        self.most[nodes[offer].of_type].is_none_or(|most| {
-            (of_type.map(|(_, count)| count).sum::<usize>() + added) as u64 <= most
-        })
-    }
-
-    /// Returns the present mix, if the catalogue offers all its nodes.
-    pub(super) fn present_counts(&self) -> Option<Counts> {
-        let counts: Counts = self.offering.nodes.iter().map(|offer| offer.present.len()).collect();
-        let is_complete = counts.iter().sum::<usize>() + self.offering.kept.nodes.len()
-            == self.dumped.machines.len();
-        (is_complete && (0..counts.len()).all(|offer| self.can_add(&counts, offer, 0)))
-            .then_some(counts)
-    }
-
-    /// Returns the nodes that stay, each with the reason.
-    pub(super) fn kept(&self) -> Vec<(String, String)> {
-        let nodes = self.offering.kept.nodes.iter();
-        nodes
-            .map(|(&node, reason)| (self.dumped.machine(node).name.clone(), reason.clone()))
-            .collect()
-    }
-
-    fn pod_name(&self, task: TaskId) -> String {
-        pod_name(&self.dumped, task).unwrap_or_else(|| self.dumped.task_name(task))
-    }
-
     fn describe(&self, offer: usize) -> OfferReport {
         let offer = &self.offering.nodes[offer];
         OfferReport {
@@ -210,7 +146,7 @@ impl Market {
                 .iter()
                 .flat_map(|mix| &mix.success.exposed)
                 .chain(cluster.offering.kept.pinned.iter().filter(|_| !options.headroom.is_empty()))
-                .map(|&task| cluster.pod_name(task))
+                .map(|&task| shown_name(&cluster.dumped, task))
                 .collect(),
         });
         let shown = counts.unwrap_or(&report.counts);
@@ -224,7 +160,7 @@ impl Market {
             stranded_pod: search
                 .stranded
                 .filter(|_| found.is_none())
-                .map(|task| cluster.pod_name(task)),
+                .map(|task| shown_name(&cluster.dumped, task)),
             advised,
             cluster_scheduler: options.scheduler.name().to_owned(),
             headroom: options.headroom.clone(),

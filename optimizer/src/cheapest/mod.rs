@@ -9,6 +9,7 @@
 
 #[doc(hidden)]
 pub mod advice;
+mod cluster;
 mod fit;
 mod mix;
 mod node_rules;
@@ -29,7 +30,8 @@ use traces::Trace;
 use traces::catalogue::Catalogue;
 use traces::internal::OfferedNode;
 
-use self::advice::{Advice, Cluster};
+use self::advice::Advice;
+use self::cluster::Cluster;
 use self::mix::Mixes;
 use self::node_rules::OfferSet;
 use self::trials::Counts;
@@ -57,7 +59,7 @@ pub struct CheapestReport {
     pub cost: f64,
     /// What every cell of these types costs at least.
     pub lower_bound: f64,
-    /// The cost over the bound, less 1.
+    /// The cost over the bound, less 1. If only the bound is 0, the gap is 1: the whole cost may be avoidable.
     pub gap: f64,
     /// The cost of the first mix and of the machines for what the policy left over.
     pub greedy_cost: f64,
@@ -147,12 +149,7 @@ impl Market {
         let (mut needed, mut hints) = (BTreeSet::new(), String::new());
         if let Some(cluster) = &cluster {
             tasks.retain(|task| !cluster.offering.kept.pods.contains_key(task));
-            if tasks.is_empty() {
-                let kept = String::from_iter(
-                    cluster.kept().iter().map(|(node, reason)| format!("; {node}: {reason}")),
-                );
-                return Err(does_not_fit(format!("all pods are on nodes that have to stay{kept}")));
-            }
+
             hints.extend(cluster.offering.notes.iter().flat_map(|note| ["; ", note]));
             if options.policy.has_usual_filters() && !type_of.is_empty() {
                 needed = node_rules::constrain(&mut trace.cell, &tasks);
@@ -257,6 +254,15 @@ impl Market {
         effort: Effort,
         budget: Budget,
     ) -> anyhow::Result<CheapestReport> {
+        // All pods of a cluster may be on nodes that stay.
+        if self.tasks.is_empty() {
+            return Ok(self.report(
+                &Snapshot::empty(self.cell(), &[], options.accounting),
+                0.0,
+                0.0,
+                Vec::new(),
+            ));
+        }
         let (mixes, mut failures) = Mixes::search(self, effort)?;
         let (mut best, mut greedy_cost, mut tried, mut stuck) =
             (None, None, BTreeSet::new(), self.tasks[0]);
@@ -357,7 +363,11 @@ impl Market {
             machines: machines.len(),
             cost,
             lower_bound,
-            gap: if cost > lower_bound { cost / lower_bound - 1.0 } else { 0.0 },
+            gap: match cost > lower_bound {
+                true if lower_bound > 0.0 => cost / lower_bound - 1.0,
+                true => 1.0,
+                false => 0.0,
+            },
             greedy_cost,
             present_cost: self.present_cost,
             task_count: self.tasks.len(),

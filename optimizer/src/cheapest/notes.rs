@@ -10,7 +10,7 @@ use terminal::counted;
 use traces::internal::OfferedNode;
 
 use super::Market;
-use super::advice::Cluster;
+use super::cluster::Cluster;
 
 /// Returns the notes about a mix of a market.
 pub(super) fn notes(market: &Market, cluster: &Cluster, counts: &[usize]) -> Vec<String> {

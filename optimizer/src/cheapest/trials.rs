@@ -16,7 +16,8 @@ use scheduler::internal::{Coupling, PodFilters};
 use scheduler::{Accounting, Draft, PassOptions, Placement, Session, Slot, Snapshot};
 
 use super::Market;
-use super::advice::{AdviceOptions, Cluster, Headroom};
+use super::advice::{AdviceOptions, Headroom};
+use super::cluster::Cluster;
 use crate::interrupt;
 
 /// The most nodes whose loss one trial tries. The trials take turns among the nodes of a larger mix.

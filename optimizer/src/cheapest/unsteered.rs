@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 
-use super::advice::Cluster;
+use super::cluster::Cluster;
 use super::trials::{Counts, Failure, Success, Trials};
 use super::{Market, TOLERANCE};
 use crate::budget::Meter;

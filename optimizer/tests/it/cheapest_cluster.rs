@@ -292,3 +292,37 @@ fn a_spread_counts_kept_pods_in_the_trials_and_the_optimum_admits_that_it_does_n
     assert_eq!(costs(&report).to_string(), "[0.0,2.0]");
     assert!(report["notes"].to_string().contains("the optimum may be too low"));
 }
+
+#[test]
+fn virtual_nodes_and_claimed_devices_stay_and_may_leave_nothing_to_rent() {
+    let mut fargate = node("a2");
+    fargate["metadata"]["labels"]["eks.amazonaws.com/compute-type"] = "fargate".into();
+    let mut claiming = pod("claiming", "a1", 3.0);
+    claiming["spec"]["resourceClaims"] = json!([{"name": "gpu", "resourceClaimName": "gpu"}]);
+    let mut cluster = vec![node("a1"), fargate, claiming, pod("serverless", "a2", 1.0)];
+    let all_kept = report(&cluster, ONE_TYPE, "");
+    assert_eq!(costs(&all_kept), json!([0.0, 0.0]));
+    assert_eq!(json!([all_kept["kept"][0][0], all_kept["kept"][1][0]]), json!(["a1", "a2"]));
+
+    // The free room of the virtual node does not count.
+    cluster.push(deployment("web", 1, 2.0, json!({})));
+    assert_eq!(costs(&report(&cluster, ONE_TYPE, "")), json!([1.0, 1.0]));
+}
+
+#[test]
+fn each_new_worker_has_the_static_pods_of_its_pool() {
+    let mut proxy = pod("proxy-a1", "a1", 1.0);
+    proxy["metadata"]["annotations"] = json!({"kubernetes.io/config.mirror": "1"});
+    let cluster = [node("a1"), proxy, deployment("web", 3, 2.0, json!({}))];
+    assert_eq!(costs(&report(&cluster, ONE_TYPE, "")), json!([3.0, 3.0]));
+}
+
+#[test]
+fn a_pod_may_select_a_type_by_the_catalogues_own_attribute() {
+    let cluster =
+        [node("a1"), deployment("web", 1, 1.0, json!({"nodeSelector": {"type": "large"}}))];
+    assert_eq!(
+        costs(&report(&cluster, &format!("{ONE_TYPE} large,8,32Gi,3"), "")),
+        json!([3.0, 3.0])
+    );
+}

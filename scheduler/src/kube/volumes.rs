@@ -9,8 +9,7 @@ use super::status::Reason;
 
 /// Returns the first rejection of a node by the two filters.
 pub(crate) fn filter(volumes: &[Volume], node: &Node) -> Option<Reason> {
-    let mut affinities = volumes.iter().filter_map(|volume| volume.affinity.as_ref());
-    if !affinities.all(|terms| terms.iter().any(|term| term.matches(&node.name, &node.labels))) {
+    if !volumes.iter().all(|volume| volume.has_affinity_to(node)) {
         return Some(Reason::VolumeAffinity);
     }
     let is_met = |zone: &Requirement| {

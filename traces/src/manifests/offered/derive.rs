@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use cell::kube::{HOSTNAME, Labels, Node, ZONE};
 
 use super::daemons::Daemons;
-use super::pools::{ARCH, Group, OLD_INSTANCE_TYPE, describes_hardware, has_gpus, shared_labels};
+use super::pools::{
+    ARCH, Group, OLD_INSTANCE_TYPE, describes_hardware, has_gpus, shared_labels, type_of,
+};
 use super::sizes::{Sizes, total};
 use super::{OfferedNode, type_names};
 use crate::catalogue::{INSTANCE_TYPE, Listed};
@@ -154,6 +156,14 @@ impl Deriver<'_> {
         );
         // A DaemonSet may ask whether this label exists. Its value is the node's name, which is not known yet.
         labels.insert(HOSTNAME.to_owned(), String::new());
+        // Pods may select a type or a GPU model by the catalogue's own attributes. A pool may use `type` for something else.
+        for (key, value) in
+            listed.machine.attributes.iter().filter(|(key, _)| !key.starts_with("terms/"))
+        {
+            if labels.get(key).is_none_or(|own| type_of(group.nodes[0]) == Some(own)) {
+                labels.insert(key.clone(), value.clone());
+            }
+        }
         labels.extend(listed.labels.clone());
         labels
     }

@@ -20,7 +20,7 @@ pub fn is_control_plane(node: &Node) -> bool {
 }
 
 /// Whether a node stands for a service that runs pods without machines.
-pub(super) fn is_virtual(node: &Node) -> bool {
+pub(crate) fn is_virtual(node: &Node) -> bool {
     let has = |key: &str, value: &str| node.labels.get(key).is_some_and(|own| own == value);
     has("eks.amazonaws.com/compute-type", "fargate") || has("type", "virtual-kubelet")
 }
@@ -38,14 +38,9 @@ pub struct Kept {
     pub mobile: BTreeSet<TaskId>,
 }
 
-fn may_run_with_volumes(kube: &Objects, task: TaskId, node: &Node) -> bool {
-    let mut affinities = kube
-        .spec_of(task)
-        .into_iter()
-        .flat_map(|spec| &spec.volumes)
-        .flat_map(|volume| &volume.affinity);
-    may_run(kube.pod_of(task), node)
-        && affinities.all(|terms| terms.iter().any(|term| term.matches(&node.name, &node.labels)))
+pub(crate) fn may_run_with_volumes(kube: &Objects, task: TaskId, node: &Node) -> bool {
+    let mut volumes = kube.spec_of(task).into_iter().flat_map(|spec| &spec.volumes);
+    may_run(kube.pod_of(task), node) && volumes.all(|volume| volume.has_affinity_to(node))
 }
 
 impl Kept {

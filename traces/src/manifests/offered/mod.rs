@@ -99,29 +99,8 @@ impl Offering {
     #[must_use]
     pub fn of(catalogue: &Catalogue, cell: &Cell) -> Option<Self> {
         let kube = cell.kube.as_deref()?;
-        let (mut kept, mut models, mut notes) = (Kept::default(), Vec::new(), Vec::new());
-        let has_workers =
-            kube.nodes.iter().any(|node| !is_control_plane(node) && !is_virtual(node));
-        for (position, node) in kube.nodes.iter().enumerate() {
-            let mut keep = |reason: &str| {
-                _ = kept.nodes.insert(MachineId::from_index(position), reason.to_owned())
-            };
-            if is_virtual(node) {
-                keep("it is a virtual node");
-            } else if is_control_plane(node) && has_workers {
-                keep("it is part of the control plane");
-            } else {
-                models.push(pools::as_model(node));
-            }
-        }
-        if models.iter().any(is_control_plane) {
-            notes.push("the cluster has no workers, so the mix replaces its control plane and ignores etcd's quorum".to_owned());
-        }
-        // A node that is still joining has not reported its size.
-        if models.iter().any(|node| node.pods > 0) {
-            models.retain(|node| node.pods > 0);
-        }
-
+        let (mut kept, mut notes) = (Kept::default(), Vec::new());
+        let models = model_nodes(kube, &mut kept, &mut notes);
         let read_keys = keys_of_workload(cell, kube);
         let of_daemons = kube.live.daemon_sets.values().flat_map(|pod| keys_read_by(pod, &[]));
         let all_models = Vec::from_iter(&models);
@@ -138,22 +117,7 @@ impl Offering {
                 .collect(),
             read_keys: &read_keys,
         };
-        let (mut nodes, mut unsuited) = (Vec::new(), Vec::new());
-        for (of_type, listed) in
-            catalogue.types.iter().enumerate().filter(|(_, listed)| listed.most != Some(0))
-        {
-            let offers = deriver.nodes(of_type, listed);
-            unsuited.extend(offers.is_empty().then_some(&listed.machine.name));
-            nodes.extend(offers.into_iter().filter(|offer| offer.without_daemons().pods > 0));
-        }
-        if let [first, others @ ..] = &unsuited[..] {
-            let others = if others.is_empty() {
-                String::new()
-            } else {
-                format!(" and {} more", others.len())
-            };
-            notes.push(format!("types of another architecture are left out, unless their `labels` state {ARCH}: {first}{others}"));
-        }
+        let mut nodes = offers(catalogue, &deriver, &mut notes);
 
         let nameless = Vec::from_iter(
             models.iter().map(|model| Node { name: String::new(), ..model.clone() }),
@@ -234,6 +198,54 @@ impl Offering {
         let mut stays = stays.into_iter();
         self.nodes.retain(|_| stays.next() == Some(true));
     }
+}
+
+/// Returns the nodes on which offers are modelled, and keeps the virtual nodes and the control plane.
+fn model_nodes(kube: &Objects, kept: &mut Kept, notes: &mut Vec<String>) -> Vec<Node> {
+    let mut models = Vec::new();
+    let has_workers = kube.nodes.iter().any(|node| !is_control_plane(node) && !is_virtual(node));
+    for (position, node) in kube.nodes.iter().enumerate() {
+        let mut keep = |reason: &str| {
+            _ = kept.nodes.insert(MachineId::from_index(position), reason.to_owned())
+        };
+        if is_virtual(node) {
+            keep("it is a virtual node");
+        } else if is_control_plane(node) && has_workers {
+            keep("it is part of the control plane");
+        } else {
+            models.push(pools::as_model(node));
+        }
+    }
+    if models.iter().any(is_control_plane) {
+        notes.push("the cluster has no workers, so the mix replaces its control plane and ignores etcd's quorum".to_owned());
+    }
+    // A node that is still joining has not reported its size.
+    if models.iter().any(|node| node.pods > 0) {
+        models.retain(|node| node.pods > 0);
+    }
+    models
+}
+
+/// Returns the offers of all types that have room for a pod next to their daemons.
+fn offers(
+    catalogue: &Catalogue,
+    deriver: &Deriver<'_>,
+    notes: &mut Vec<String>,
+) -> Vec<OfferedNode> {
+    let (mut nodes, mut unsuited) = (Vec::new(), Vec::new());
+    for (of_type, listed) in
+        catalogue.types.iter().enumerate().filter(|(_, listed)| listed.most != Some(0))
+    {
+        let offers = deriver.nodes(of_type, listed);
+        unsuited.extend(offers.is_empty().then_some(&listed.machine.name));
+        nodes.extend(offers.into_iter().filter(|offer| offer.without_daemons().pods > 0));
+    }
+    if let [first, others @ ..] = &unsuited[..] {
+        let others =
+            if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        notes.push(format!("types of another architecture are left out, unless their `labels` state {ARCH}: {first}{others}"));
+    }
+    nodes
 }
 
 /// Returns the labels that matter to the pods that are no daemons.
