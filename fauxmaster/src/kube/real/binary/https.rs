@@ -58,7 +58,7 @@ impl Server {
     pub(super) fn start(identity: &Identity, handler: Arc<Handler>) -> anyhow::Result<Self> {
         let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
         let config = ServerConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()?
+            .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_no_client_auth()
             .with_single_cert(vec![identity.cert.der().clone()], key.into())?;
         let (config, listener) = (Arc::new(config), TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?);
@@ -191,7 +191,7 @@ impl Client {
         let mut roots = RootCertStore::empty();
         roots.add(identity.cert.der().clone())?;
         let config = ClientConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()?
+            .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_root_certificates(roots)
             .with_no_client_auth();
         let connection = ClientConnection::new(Arc::new(config), Ipv4Addr::LOCALHOST.into())?;
