@@ -3,6 +3,9 @@
 pub use crate::ending::{CellFault, EndCause, EndFacts, ExtendedReport};
 pub use crate::host_list::expand_host_list;
 pub use crate::kube::eviction::{DrainedNode, Eviction, JobRetries};
+pub use crate::kube::recording::{
+    BudgetRule, PodCount, RecordedBudget, RecordedNode, RecordedSpec, Recording,
+};
 pub use crate::live::closure::{Closure, ClosureChange, ClosureReason};
 pub use crate::live::past::{LastRun, Start};
 pub use crate::live::script::{NODES_VARIABLE, ScriptRun, StepEndpoint, TIME_LIMIT_VARIABLE};

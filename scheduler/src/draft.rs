@@ -184,6 +184,12 @@ impl<'c> Draft<'c> {
         if is_open { self.snapshot.open(row) } else { self.snapshot.close(row) }
     }
 
+    /// Lets a node join or leave a recorded cluster. This is unstable.
+    #[doc(hidden)]
+    pub fn set_present(&mut self, row: usize, is_present: bool) {
+        self.snapshot.set_present(row, is_present);
+    }
+
     fn note_placed(&mut self, task: TaskId, row: usize) {
         if let Some(state) = self.states.get_mut(&task.job) {
             state.add(&self.snapshot, self.snapshot.cell.job(task.job), row);

@@ -33,6 +33,10 @@ pub struct Live {
     #[doc(hidden)]
     #[serde(default)]
     pub daemon_sets: BTreeMap<String, Pod>,
+    /// What changes over time, if the cluster was recorded. This is unstable.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub recording: Option<super::recording::Recording>,
 }
 
 /// A pod as it stands in a dump.

@@ -11,6 +11,7 @@
 pub(crate) mod eviction;
 mod live;
 mod pod;
+pub(crate) mod recording;
 mod requests;
 mod selector;
 

@@ -70,6 +70,10 @@ impl<'c> Improve<'c> for Stage<'c> {
         self.state.set(task, Held::of(snapshot, task));
     }
 
+    fn set_present(&mut self, row: usize, is_present: bool) {
+        self.state.set_present(row, is_present);
+    }
+
     fn set_open(&mut self, row: usize, is_open: bool) {
         self.state.set_open(row, is_open);
     }

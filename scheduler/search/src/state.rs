@@ -156,6 +156,10 @@ impl<'c> State<'c> {
         self.refresh(row);
     }
 
+    pub(crate) fn set_present(&mut self, row: usize, is_present: bool) {
+        self.draft.set_present(row, is_present);
+    }
+
     /// Returns the score of the whole plan.
     pub(crate) fn score(&mut self) -> Score {
         let mut score = Score::default();

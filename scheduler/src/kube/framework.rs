@@ -120,6 +120,9 @@ pub(super) fn filter_alone(
         if names.as_ref().is_some_and(|names| !names.contains(node.name.as_str())) {
             return Some(Rejection::Narrowed);
         }
+        if !cluster.is_present(index) {
+            return Some(Rejection::Cordoned);
+        }
         let affinity = || node_affinity::filter(&profile.added_affinity, pod, node);
         run(Plugin::NodeUnschedulable, &|| node_unschedulable::filter(pod, node))
             .or_else(|| run(Plugin::NodeName, &|| node_name::filter(pod, node)))

@@ -261,6 +261,16 @@ impl Scheduler {
     /// If there is no such node.
     pub fn set_open(&mut self, node: NodeIndex, is_open: bool, now_ms: u64) {
         self.cluster.set_unschedulable(node, !is_open);
+        self.node_changed(node, is_open, now_ms);
+    }
+
+    /// Lets a node join or leave the cluster. Both may help a pod that a spread constraint holds back.
+    pub(crate) fn set_present(&mut self, node: NodeIndex, is_present: bool, now_ms: u64) {
+        self.cluster.set_present(node, is_present);
+        self.node_changed(node, true, now_ms);
+    }
+
+    fn node_changed(&mut self, node: NodeIndex, may_help: bool, now_ms: u64) {
         // The tables of all templates contain this node as it was.
         self.statics.node_changed(node, &self.cluster);
         self.potentials.forget();
@@ -269,7 +279,7 @@ impl Scheduler {
         );
         self.caches_by_use.clear();
         self.cache_bytes = 0;
-        if is_open {
+        if may_help {
             self.queue.react(Event::NodeOpened, now_ms, |_, _| true);
         }
     }
@@ -421,18 +431,24 @@ impl Scheduler {
     fn find(&mut self, cache: &mut TemplateCache) -> Option<NodeIndex> {
         let view = View { profile: &self.profile, cluster: &self.cluster, rows: &self.rows };
         cache.apply_nominations(&view);
-        let percentage = self.profile.percentage_of_nodes_to_score;
         let node_count = self.cluster.node_count();
         let statics = Rc::clone(&cache.statics);
         let order = match statics.narrowed_to() {
             Some(nodes) => SearchOrder::few(nodes, self.start),
             None => SearchOrder::all(node_count, self.start),
         };
-        let limit = feasible_limit(order.len(), percentage);
+        let limit = self.feasible_limit(order.len());
         let seed = mix(mix(self.seed ^ TIES) ^ self.attempt_count);
         let found = cache.find(&view, &order, limit, seed, self.speed.index);
         self.move_start(found.visited, order.len());
         found.node
+    }
+
+    /// Returns the number of feasible nodes that a search among `count` nodes looks for. Absent nodes do not raise it.
+    fn feasible_limit(&self, count: usize) -> usize {
+        let present_count = count.min(self.cluster.present_count());
+        let limit = feasible_limit(present_count, self.profile.percentage_of_nodes_to_score);
+        if limit < present_count { limit } else { count }
     }
 
     /// Lets the next search begin behind the nodes that one among `count` has visited.
@@ -584,10 +600,8 @@ impl Scheduler {
                     &self.cluster,
                     &self.cluster.templates[template],
                 );
-                let percentage = self.profile.percentage_of_nodes_to_score;
                 let node_count = self.cluster.node_count();
-                let is_ranked =
-                    self.speed.index && feasible_limit(node_count, percentage) >= node_count;
+                let is_ranked = self.speed.index && self.feasible_limit(node_count) >= node_count;
                 let (profile, cluster) = (&self.profile, &mut self.cluster);
                 let spare = self.spares.pop();
                 Box::new(TemplateCache::new(profile, cluster, template, statics, is_ranked, spare))

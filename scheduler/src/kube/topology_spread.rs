@@ -110,6 +110,9 @@ pub(crate) fn is_eligible(
     pod: &Pod,
     node: NodeIndex,
 ) -> bool {
+    if !cluster.is_present(node) {
+        return false;
+    }
     let honors = |policy| policy == InclusionPolicy::Honor;
     let node = cluster.node(node);
     (!honors(constraint.node_affinity_policy) || node_affinity::matches(pod, node))

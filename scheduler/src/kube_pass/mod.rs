@@ -184,6 +184,7 @@ impl<'c> World<'c> {
         let mut node_of_row = vec![0; snapshot.machine_count()];
         for node in 0..cluster.node_count() {
             node_of_row[cluster.source(node)] = node;
+            cluster.set_present(node, snapshot.is_present(cluster.source(node)));
         }
         let mut world = Self {
             node_of_row,
@@ -272,6 +273,11 @@ impl<'c> World<'c> {
 
     fn attempt(&mut self, pod: PodIndex, preempts: bool) -> Outcome {
         let Self { extensions: stages, snapshot, task_of, .. } = self;
+        let allowed =
+            snapshot.cluster.iter().flat_map(|cluster| &cluster.changing.disruptions_allowed);
+        for (budget, &allowed) in self.scheduler.cluster_mut().budgets.iter_mut().zip(allowed) {
+            budget.allowed = allowed.max(0);
+        }
         let mut extender = Attempt { stages, snapshot, task_of, task: task_of[pod] };
         self.scheduler.attempt_with(pod, preempts, &mut extender)
     }

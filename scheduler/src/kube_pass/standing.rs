@@ -61,6 +61,12 @@ impl<'a, 'c> Standing<'a, 'c> {
             Tried::Placed(row) => steps.push(Step::Placed { task: by, row }),
             Tried::Preempted(victims) => {
                 steps.extend(victims.into_iter().map(|task| Step::Evicted { task, by }));
+                // A nomination protects only its node. A victim that moved to another node of the zone while the pod backs off
+                // would be preempted again and again in this instant.
+                if self.world.snapshot.cell.kube_recording().is_some() {
+                    self.world.scheduler.take_out(pod);
+                    self.try_to_place(pod, now_ms, steps);
+                }
             }
             Tried::Rejected => self.refused.push(by),
         }
@@ -149,6 +155,15 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
 
     fn set_open(&mut self, row: usize, is_open: bool, now_ms: u64) {
         self.world.set_open(row, is_open, now_ms);
+    }
+
+    fn set_present(&mut self, row: usize, is_present: bool, now_ms: u64) {
+        self.world.snapshot.set_present(row, is_present);
+        self.world.scheduler.set_present(self.world.node(row), is_present, now_ms);
+    }
+
+    fn set_disruptions_allowed(&mut self, allowed: Vec<i64>) {
+        self.world.snapshot.set_disruptions_allowed(allowed);
     }
 
     fn save(&self) -> SavedPlace {

@@ -17,11 +17,16 @@ impl Pass<'_, '_> {
     /// Forgets what is known about machines if a task that came or left counts for affinity or spread.
     pub(super) fn changed_domains(&mut self, task: TaskId) {
         if self.snapshot.cluster.as_ref().is_some_and(|cluster| cluster.reaches_far(task)) {
-            self.forget_scores();
-            self.desk.forget_scores();
-            self.shuffle.forget_failures();
-            self.news_count += 1;
+            self.forget_domains();
         }
+    }
+
+    /// Forgets all that depends on the pods and nodes in topology domains.
+    pub(super) fn forget_domains(&mut self) {
+        self.forget_scores();
+        self.desk.forget_scores();
+        self.shuffle.forget_failures();
+        self.news_count += 1;
     }
 
     /// Gives up the room that was kept for a task which found no place, unless pods are still terminating there.
@@ -77,6 +82,7 @@ impl Pass<'_, '_> {
             |Eviction { row, victims }| {
                 let harmed = || victims.iter().filter(|&&it| !self.snapshot.is_terminating(it));
                 (
+                    cluster.budget_violation_count(victims),
                     costs.key(victims),
                     harmed().map(|it| cell.job(it.job).priority).max(),
                     harmed().count(),
@@ -107,6 +113,7 @@ impl Pass<'_, '_> {
             .map(|it| it.task)
             .collect();
         costs.arrange(&mut lower, std::slice::from_ref);
+        cluster.put_protected_last(&mut lower);
         lower.sort_by_key(|&it| !snapshot.is_terminating(it));
         for next in lower {
             victims.push(next);

@@ -136,6 +136,15 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         pass.changed(row);
     }
 
+    fn set_present(&mut self, row: usize, is_present: bool, _now_ms: u64) {
+        self.pass.snapshot.set_present(row, is_present);
+        self.pass.forget_domains();
+    }
+
+    fn set_disruptions_allowed(&mut self, allowed: Vec<i64>) {
+        self.pass.snapshot.set_disruptions_allowed(allowed);
+    }
+
     fn pass(&mut self, now_ms: u64) -> Vec<Step> {
         if self.waiting.is_empty() {
             return Vec::new();

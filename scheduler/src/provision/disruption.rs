@@ -71,14 +71,14 @@ impl<'a> Candidates<'a> {
                 decision.wake_at(lease.ready_us + NOMINATED_US);
             } else if !trial.needs(row) {
                 // The machine itself counts as much as one task.
-                let disruption = 1 + snapshot.tasks_on(row).len();
+                let disruption = 1 + snapshot.workload_count(row);
                 ranked
                     .push((situation.market.types()[lease.of_type].price / disruption as f64, row));
             }
         }
         ranked.sort_by(|(a, _), (b, _)| b.total_cmp(a));
         let rows = ranked.into_iter().map(|(_, row)| row);
-        let (empty, busy) = rows.partition(|&row| snapshot.tasks_on(row).is_empty());
+        let (empty, busy) = rows.partition(|&row| snapshot.workload_count(row) == 0);
         let budget = ready_count.div_ceil(BUDGET_ONE_IN).saturating_sub(leaving_count);
         Self { situation, fleet, trial, empty, busy, budget }
     }

@@ -14,6 +14,7 @@ use super::market::Size;
 use super::stock::Stock;
 use super::{MachineType, WaitingTask};
 use crate::stage::Filters;
+use crate::state::cluster_rules::planned::{PlannedCounts, PlannedPods};
 use crate::state::feasible::{self, HardRules};
 use crate::state::snapshot::{Amounts, Demand, Gpus, Snapshot};
 
@@ -61,6 +62,8 @@ pub(super) struct Bin {
     starts_empty: bool,
     /// The job of each planned task that has rules.
     planned_jobs: Vec<JobId>,
+    /// `None` unless the machine is a node of a Kubernetes cluster.
+    pods: Option<Box<PlannedPods>>,
 }
 
 /// The sorted needs of the tasks on each row, for one session. Most machines keep their tasks from one scan to the next.
@@ -81,6 +84,7 @@ pub(crate) struct Fit<'a> {
     cache: &'a NeedCache,
     /// For the waiting jobs with a limit per rack or power domain, the row of each running or planned task.
     spread_rows: BTreeMap<JobId, Vec<usize>>,
+    pod_counts: PlannedCounts,
 }
 
 /// Whether a rule limits the tasks in a domain of several machines.
@@ -94,7 +98,13 @@ impl<'a> Fit<'a> {
         filters: &'a dyn Filters,
         cache: &'a NeedCache,
     ) -> Self {
-        Self { snapshot, filters, cache, spread_rows: BTreeMap::new() }
+        Self {
+            snapshot,
+            filters,
+            cache,
+            spread_rows: BTreeMap::new(),
+            pod_counts: PlannedCounts::default(),
+        }
     }
 
     pub(super) fn machine(&self, row: usize) -> &'a Machine {
@@ -147,7 +157,12 @@ impl<'a> Fit<'a> {
         let rules = has_rules.then(|| Rules {
             job: id.job,
             position: is_unique.then_some(id.position),
-            per_machine: self.filters.job_limit(cell, id.job),
+            // A cluster's own filters see the planned pods.
+            per_machine: if cell.kube.is_some() {
+                None
+            } else {
+                self.filters.job_limit(cell, id.job)
+            },
         });
         Need { demand: self.filters.demand(self.snapshot, id), rules }
     }
@@ -167,7 +182,7 @@ impl<'a> Fit<'a> {
             let cached = cache.entry(row).or_default();
             if cached.tasks != tasks {
                 tasks.clone_into(&mut cached.tasks);
-                cached.needs = self.largest_first(tasks.iter().copied()).into();
+                cached.needs = self.largest_first(self.snapshot.workload_on(row)).into();
             }
             Rc::clone(&cached.needs)
         };
@@ -185,7 +200,7 @@ impl<'a> Fit<'a> {
     /// Returns a machine with the tasks that run on it.
     pub(super) fn bin(&self, row: usize) -> Bin {
         let host = &self.snapshot.hosts[row];
-        Bin {
+        self.as_node(Bin {
             row,
             free: host.free,
             prod_free: host.prod_free,
@@ -193,13 +208,14 @@ impl<'a> Fit<'a> {
             free_slots: self.filters.task_limit(row).saturating_sub(host.tasks.len()),
             starts_empty: false,
             planned_jobs: Vec::new(),
-        }
+            pods: None,
+        })
     }
 
-    /// Returns a machine without any task.
+    /// Returns a machine without any task but its daemons.
     pub(super) fn empty_bin(&self, row: usize) -> Bin {
         let host = &self.snapshot.hosts[row];
-        Bin {
+        self.as_node(Bin {
             row,
             free: host.capacity,
             prod_free: host.prod_capacity,
@@ -207,6 +223,37 @@ impl<'a> Fit<'a> {
             free_slots: self.filters.task_limit(row),
             starts_empty: true,
             planned_jobs: Vec::new(),
+            pods: None,
+        })
+    }
+
+    /// Sets room aside for the daemons that a bin lacks, if its machine is a node of a Kubernetes cluster.
+    #[inline]
+    fn as_node(&self, mut bin: Bin) -> Bin {
+        if self.snapshot.cluster.is_none() {
+            return bin;
+        }
+        let mut pods = PlannedPods::default();
+        pods.added.extend(self.snapshot.daemons_to_come(bin.row));
+        let ignored = if bin.starts_empty { self.snapshot.tasks_on(bin.row) } else { &[] };
+        for &task in pods.added.iter().chain(ignored) {
+            if self.snapshot.cell.is_daemon(task) {
+                bin.take(&self.filters.demand(self.snapshot, task));
+            } else {
+                pods.gone.push(task);
+            }
+        }
+        Bin { pods: Some(Box::new(pods)), ..bin }
+    }
+
+    /// Lets the pods on a machine that is to be drained no longer count for affinity and spread.
+    pub(super) fn remove_node(&mut self, row: usize) {
+        self.pod_counts.remove_node(self.snapshot, row);
+    }
+
+    fn count_pods(&mut self, bin: &mut Bin) {
+        if let Some((rules, pods)) = self.snapshot.cluster.as_ref().zip(bin.pods.as_mut()) {
+            self.pod_counts.add(rules, bin.row, pods);
         }
     }
 
@@ -246,6 +293,10 @@ impl<'a> Fit<'a> {
             |port| bin.planned_jobs.iter().any(|&other| cell.job(other).ports.contains(port));
         hard_rules.allow_once_open(self.snapshot, bin.row, bin.starts_empty)
             && !job.ports.iter().any(is_planned)
+            && bin
+                .pods
+                .as_ref()
+                .is_none_or(|pods| self.pod_counts.allow(self.snapshot, id, bin.row, pods))
     }
 
     /// Whether the job may have one more task on a machine, in its rack and in its power domain.
@@ -273,6 +324,7 @@ impl<'a> Fit<'a> {
         let fits = bin.try_add(self, need);
         if fits && let Some(rules) = need.rules {
             self.count_planned(rules.job, bin.row);
+            self.count_pods(bin);
         }
         fits
     }
@@ -298,7 +350,8 @@ impl<'a> Fit<'a> {
             refused = stays.then_some(*need);
             stays
         });
-        let machine = claim.machine?;
+        let mut machine = claim.machine?;
+        self.count_pods(&mut machine.bin);
         stock.take(machine.of_type);
         for &job in &machine.bin.planned_jobs {
             self.count_planned(job, machine.bin.row);
@@ -313,13 +366,22 @@ impl Bin {
         if !fit.holds(self, need) {
             return false;
         }
-        let Need { demand, rules } = need;
+        self.take(&need.demand);
+        if let Some(Rules { job, position, .. }) = need.rules {
+            self.planned_jobs.push(job);
+            if let Some((pods, position)) = self.pods.as_mut().zip(position) {
+                pods.added.push(TaskId { job, position });
+            }
+        }
+        true
+    }
+
+    #[inline]
+    fn take(&mut self, demand: &Demand) {
         self.free.subtract(demand.charge);
         self.prod_free.subtract(demand.prod_limit.unwrap_or_default());
         self.gpus.take(self.gpus.choose(demand.gpu).unwrap_or_default(), demand.gpu);
-        self.free_slots -= 1;
-        self.planned_jobs.extend(rules.map(|rules| rules.job));
-        true
+        self.free_slots = self.free_slots.saturating_sub(1);
     }
 }
 

@@ -230,11 +230,16 @@ fn runs_of_equal_machines(
 ) -> Vec<Vec<usize>> {
     let mut runs: Vec<Vec<usize>> = Vec::new();
     let mut bare_rows = bare_rows.iter().peekable();
+    let node_group = |row: usize| cell.kube_recording()?.nodes[row].node_group;
     let mut last_offer = None;
     let mut row = 0;
     while let Some(machine) = cell.machines.get(row) {
         let end = bare_rows.next_if(|rows| rows.start == row + 1).map_or(row + 1, |rows| rows.end);
         match runs.last_mut() {
+            // The nodes of a Kubernetes cluster differ in their labels.
+            Some(rows) if node_group(row).is_some() && node_group(row) == node_group(rows[0]) => {
+                rows.push(row)
+            }
             Some(rows) if last_offer.is_some_and(|offer| is_same_offer(offer, machine)) => {
                 rows.extend(row..end);
                 last_offer = Some(machine);

@@ -151,7 +151,7 @@ fn scale_down(
     for (&row, lease) in &mut fleet.leases {
         let unneeded_us = lease.unneeded_us.take().unwrap_or(now_us);
         if lease.ready_us <= now_us && utilization(snapshot, row) < UTILIZATION_MAX {
-            let has_tasks = !snapshot.tasks_on(row).is_empty();
+            let has_tasks = snapshot.workload_count(row) > 0;
             candidates.push(Candidate { row, has_tasks, unneeded_us, lease });
         }
     }

@@ -98,10 +98,13 @@ impl<'a> Trial<'a> {
             oldest: Oldest::default(),
         };
 
+        for &(&row, _) in &leaving {
+            trial.fit.remove_node(row);
+        }
         // A replacement is the newest machine, and was chosen for what the older ones do not hold.
-        let displaced = leaving.into_iter().flat_map(|(&row, _)| snapshot.tasks_on(row));
+        let displaced = leaving.into_iter().flat_map(|(&row, _)| snapshot.workload_on(row));
         let displaced = displaced
-            .map(|&task| Pending { need: trial.fit.need(task), since_us: situation.now_us });
+            .map(|task| Pending { need: trial.fit.need(task), since_us: situation.now_us });
         trial.place_all(displaced.collect());
 
         let mut singles = Vec::new();
@@ -278,6 +281,9 @@ impl<'a> Trial<'a> {
     ) -> (Drain, Undo<'a>) {
         let mut undo = Undo { fit: self.fit.clone(), bins: Vec::new() };
         let mut claim = Claim::new(types);
+        for &row in rows {
+            self.fit.remove_node(row);
+        }
         for need in self.fit.needs_on(rows).iter() {
             if let Some(position) = self.first_fit(need, 0, without) {
                 // The evicted task would wait for the boot. Karpenter refuses that (`UninitializedNodeError`), and Cluster

@@ -34,6 +34,9 @@ pub trait Improve<'c> {
     /// Is told that a machine has opened or closed.
     fn set_open(&mut self, row: usize, is_open: bool);
 
+    /// Is told that a node has joined or left a recorded cluster.
+    fn set_present(&mut self, _row: usize, _is_present: bool) {}
+
     /// Returns what its decisions depend on, beside the places of tasks.
     fn save(&self) -> SavedSearch;
 

@@ -10,6 +10,7 @@
 //! With a [`JobQueue`], tasks that come with a [`Ticket`] wait there instead. A pass places the others first.
 
 mod admission;
+mod cluster;
 mod dispatch;
 mod events;
 mod improve;

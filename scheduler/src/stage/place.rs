@@ -61,6 +61,8 @@ pub(crate) trait Place<'c> {
     }
 
     fn resized(&mut self, _task: TaskId, _now_ms: u64) {}
+    fn set_present(&mut self, _row: usize, _is_present: bool, _now_ms: u64) {}
+    fn set_disruptions_allowed(&mut self, _allowed: Vec<i64>) {}
 
     fn waiting(&self) -> Vec<TaskId> {
         Vec::new()

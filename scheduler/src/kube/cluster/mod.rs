@@ -83,6 +83,8 @@ pub struct Cluster {
     pub(crate) namespaces: BTreeMap<String, Labels>,
     pub(crate) budgets: Vec<DisruptionBudget>,
     release: Release,
+    /// The nodes of a recording that are not in the cluster now.
+    absent: BTreeSet<NodeIndex>,
     by_content: BTreeMap<(Pod, bool, Option<RuleIndex>, Vec<Volume>), TemplateIndex>,
     /// For each rule and node: whether the node may be used, and how strongly it is preferred.
     pub(super) rules: Vec<Vec<(bool, i64)>>,
@@ -123,6 +125,7 @@ impl Cluster {
             namespaces,
             budgets: Vec::new(),
             release: Release::default(),
+            absent: BTreeSet::new(),
             by_content: BTreeMap::new(),
             rules: Vec::new(),
             bound_priorities: BTreeMap::new(),
@@ -248,6 +251,23 @@ impl Cluster {
     /// If there is no such node.
     pub(crate) fn set_unschedulable(&mut self, node: NodeIndex, is_unschedulable: bool) {
         self.nodes[node].node.unschedulable = is_unschedulable;
+    }
+
+    /// Lets a node join or leave the cluster. An absent node takes no pod, and is no domain of a spread constraint.
+    pub(crate) fn set_present(&mut self, node: NodeIndex, is_present: bool) {
+        if is_present {
+            self.absent.remove(&node);
+        } else {
+            self.absent.insert(node);
+        }
+    }
+
+    pub(crate) fn is_present(&self, node: NodeIndex) -> bool {
+        !self.absent.contains(&node)
+    }
+
+    pub(crate) fn present_count(&self) -> usize {
+        self.nodes.len() - self.absent.len()
     }
 
     /// Sets the disruption budgets.

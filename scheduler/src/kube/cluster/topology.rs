@@ -30,7 +30,22 @@ impl Topology {
         };
         let labels = nodes.iter().map(|state| state.node.labels.get(key));
         let domain_of = labels.map(|value| value.map_or(NO_DOMAIN, &mut number)).collect();
-        Self { domain_of, domain_count: numbers.len(), is_single }
+        let topology = Self { domain_of, domain_count: numbers.len(), is_single };
+        if !is_single && topology.joins_only_states(nodes) {
+            Self::by_node(nodes, key)
+        } else {
+            topology
+        }
+    }
+
+    /// Whether each domain has only the states of one recorded node, which are never present together.
+    fn joins_only_states(&self, nodes: &[NodeState]) -> bool {
+        let mut names = vec![None; self.domain_count];
+        nodes.iter().enumerate().all(|(node, state)| {
+            self.domain(node).is_none_or(|domain| {
+                *names[domain].get_or_insert(&state.node.name) == &state.node.name
+            })
+        })
     }
 
     /// Makes a domain for each node that has the label, whatever its value.

@@ -3,6 +3,8 @@
 //! CPU, RAM and disk are left to the accounting. The rest is checked by the plugins' own predicates, on counts
 //! that a snapshot keeps current and that are cheap to clone. Tests compare the result with [`crate::kube::framework`].
 
+mod changing;
+pub(crate) mod planned;
 pub(crate) mod soft;
 mod tallies;
 
@@ -13,6 +15,7 @@ use std::sync::{Arc, OnceLock};
 use cell::kube::{HOSTNAME, Node, Objects, Taint};
 use cell::{Cell, TaskId};
 
+use self::changing::{Changing, RecordedPods};
 use self::tallies::{Check, Counts, Tallies};
 use crate::kube::cluster::{Cluster, NodeIndex, TemplateIndex};
 use crate::kube::{
@@ -84,6 +87,7 @@ pub(crate) struct ClusterRules {
     counts: Vec<Counts>,
     /// The pods that are nominated for each row.
     nominated: BTreeMap<usize, Vec<TaskId>>,
+    pub(crate) changing: Changing,
 }
 
 /// What no placement changes.
@@ -95,6 +99,7 @@ struct Fixed {
     /// By job and position.
     templates: Vec<Vec<TemplateIndex>>,
     tallies: Tallies,
+    recorded: RecordedPods,
     /// Made when a policy first reads them.
     soft_rules: OnceLock<soft::Rules>,
 }
@@ -133,7 +138,9 @@ impl ClusterRules {
         Self {
             counts: tallies.empty(),
             nominated,
+            changing: Changing::default(),
             fixed: Arc::new(Fixed {
+                recorded: RecordedPods::of(cell, &templates),
                 cluster,
                 node_of_row,
                 templates,
@@ -213,6 +220,7 @@ impl ClusterRules {
 
     /// Counts a task that comes to a row (+1) or leaves it (-1).
     pub(crate) fn count(&mut self, task: TaskId, row: usize, sign: i64) {
+        self.count_for_budgets(task, sign);
         let Fixed { tallies, node_of_row, .. } = &*self.fixed;
         for &tally in &tallies.counted_in[self.template(task)] {
             if let Some(domain) = tallies.all[tally].counted_domain(node_of_row[row]) {
@@ -230,7 +238,7 @@ impl ClusterRules {
         gone: &[TaskId],
     ) -> Option<Broken<'_>> {
         self.by_node(task, row)
-            .or_else(|| self.by_neighbours(snapshot, task, row, gone))
+            .or_else(|| self.by_neighbours(snapshot, task, row, gone, &[]))
             .or_else(|| self.by_domains(snapshot, task, row, gone).next())
     }
 
@@ -254,21 +262,30 @@ impl ClusterRules {
         task: TaskId,
         row: usize,
         gone: &[TaskId],
+        planned: &[TaskId],
     ) -> Option<Broken<'_>> {
         let Fixed { cluster, node_of_row, .. } = &*self.fixed;
         let of = |task: &TaskId| &cluster.templates[self.template(*task)];
         let (own, has, host) =
             (of(&task), &cluster.nodes[node_of_row[row]].allocatable, &snapshot.hosts[row]);
         let ahead = self.ahead(snapshot, task, row);
-        let others =
-            || host.tasks.iter().filter(|it| !gone.contains(it)).chain(ahead.clone()).map(of);
+        let others = || {
+            host.tasks
+                .iter()
+                .filter(|it| !gone.contains(it))
+                .chain(ahead.clone())
+                .chain(planned)
+                .map(of)
+        };
         if node_ports::wants_any(&own.pod)
             && others().any(|other| node_ports::conflict(&own.pod, &other.pod))
         {
             return Some(Broken::HostPort);
         }
         let ahead_count = ahead.clone().count();
-        if usize::try_from(has.pods).unwrap_or(0) + gone.len() <= host.tasks.len() + ahead_count {
+        if usize::try_from(has.pods).unwrap_or(0) + gone.len()
+            <= host.tasks.len() + planned.len() + ahead_count
+        {
             return Some(Broken::PodCount);
         }
         for &(index, asked) in own.scalar.iter().filter(|it| it.1 > 0) {
@@ -299,6 +316,18 @@ impl ClusterRules {
         row: usize,
         gone: &[TaskId],
     ) -> impl Iterator<Item = Broken<'static>> {
+        self.by_counts(snapshot, task, row, gone, move |tally| &self.counts[tally])
+    }
+
+    /// Does the same as [`Self::by_domains`] with the given counts of each tally.
+    fn by_counts<'a>(
+        &'a self,
+        snapshot: &Snapshot<'_>,
+        task: TaskId,
+        row: usize,
+        gone: &[TaskId],
+        counts: impl Fn(usize) -> &'a Counts + Copy,
+    ) -> impl Iterator<Item = Broken<'static>> {
         let (tallies, node) = (&self.fixed.tallies, self.fixed.node_of_row[row]);
         let left = move |tally: usize| -> i64 {
             let is_counted = tallies.all[tally].counted_domain(node).is_some();
@@ -309,16 +338,16 @@ impl ClusterRules {
                 .sum()
         };
         let count = move |tally: usize| {
-            Some(self.counts[tally].of(tallies.all[tally].topology.domain(node)?) - left(tally))
+            Some(counts(tally).of(tallies.all[tally].topology.domain(node)?) - left(tally))
         };
         tallies.checks[self.template(task)].iter().filter_map(move |check| match *check {
             Check::Spread { tally, min_domains, slack } => {
-                let lowest = self.counts[tally].lowest(min_domains);
+                let lowest = counts(tally).lowest(min_domains);
                 count(tally).is_none_or(|count| count - lowest > slack).then_some(Broken::Spread)
             }
             Check::Near { ref tallies, may_be_first } => {
                 let is_first =
-                    may_be_first && tallies.iter().all(|&it| self.counts[it].total == left(it));
+                    may_be_first && tallies.iter().all(|&it| counts(it).total == left(it));
                 let is_met = |&it: &usize| count(it).is_some_and(|count| count > 0 || is_first);
                 (!tallies.iter().all(is_met)).then_some(Broken::PodAffinity)
             }

@@ -22,6 +22,10 @@ pub(super) struct Tally {
 }
 
 impl Tally {
+    pub(super) fn is_spread(&self) -> bool {
+        self.eligible.is_some()
+    }
+
     pub(super) fn counted_domain(&self, node: NodeIndex) -> Option<usize> {
         self.topology.domain(node).filter(|_| self.eligible.as_ref().is_none_or(|it| it[node]))
     }
@@ -33,6 +37,8 @@ pub(super) struct Counts {
     by_domain: BTreeMap<usize, i64>,
     /// Number of eligible domains with each count; empty unless the tally is that of a spread constraint.
     histogram: BTreeMap<i64, usize>,
+    /// The eligible domains that have no present node, and so are not in the histogram.
+    absent: BTreeSet<usize>,
     pub total: i64,
 }
 
@@ -43,12 +49,25 @@ impl Counts {
 
     pub(super) fn add(&mut self, domain: usize, sign: i64) {
         let count = self.by_domain.entry(domain).or_default();
-        if let Some(alike) = self.histogram.remove(count) {
+        if !self.absent.contains(&domain)
+            && let Some(alike) = self.histogram.remove(count)
+        {
             self.histogram.extend((alike > 1).then_some((*count, alike - 1)));
             *self.histogram.entry(*count + sign).or_default() += 1;
         }
         *count += sign;
         self.total += sign;
+    }
+
+    /// Lets an eligible domain of a spread constraint count for the global minimum, or not.
+    pub(super) fn set_present(&mut self, domain: usize, is_present: bool) {
+        let count = self.of(domain);
+        if is_present && self.absent.remove(&domain) {
+            *self.histogram.entry(count).or_default() += 1;
+        } else if !is_present && self.absent.insert(domain) {
+            let alike = self.histogram.remove(&count).expect("the domain was present");
+            self.histogram.extend((alike > 1).then_some((count, alike - 1)));
+        }
     }
 
     pub(super) fn highest(&self) -> i64 {

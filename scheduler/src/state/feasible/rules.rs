@@ -61,14 +61,14 @@ impl<'a> HardRules<'a> {
         self.broken_by(snapshot, row).next().is_none()
     }
 
-    /// Whether a host would break none of the rules if it were open. With `is_emptied`, its ports count as free.
+    /// Whether a host would break none of the job's own rules if it were open. With `is_emptied`, its ports count as free.
     pub(crate) fn allow_once_open(
         self,
         snapshot: &'a Snapshot<'_>,
         row: usize,
         is_emptied: bool,
     ) -> bool {
-        self.broken_by(snapshot, row).all(|rule| {
+        self.of_job(snapshot, row).all(|rule| {
             matches!(rule, BrokenRule::Closed) || is_emptied && matches!(rule, BrokenRule::Port(_))
         })
     }
