@@ -47,7 +47,7 @@ build: setup ## the same, fully optimised
 	@touch $(TUNED)
 
 .PHONY: demo
-# Without PDF, Parquet, kube-binary and mimalloc, whose crates would make the first build longer.
+# Without PDF, Parquet, kube-binary, kube-client and mimalloc, whose crates would make the first build longer.
 demo: FEATURES := $(if $(IS_TUNED),,--no-default-features)
 demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
@@ -55,7 +55,7 @@ demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a r
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
 
 .PHONY: benchmark
-# This shares most of its build with `make test`, and leaves out Parquet, kube-binary and mimalloc.
+# This shares most of its build with `make test`, and leaves out Parquet, kube-binary, kube-client and mimalloc.
 FIRST_RESULT := --config .cargo/first-result.toml --locked -p experiments --no-default-features --features pdf
 benchmark: EXPERIMENTS = cargo run $(if $(IS_TUNED),--release --locked -p experiments,$(FIRST_RESULT)) --
 benchmark: setup ## compare five policies by machines and by harm, on small workloads: out/benchmark/index.html

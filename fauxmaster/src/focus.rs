@@ -12,6 +12,8 @@ pub enum Focus {
     Jobs,
     /// A [GPU cluster](History::is_gpu_cluster).
     Gpus,
+    /// The recording of a Kubernetes cluster, whose owner asks how many nodes it needs.
+    Nodes,
 }
 
 /// A metric by its key and its statistic.
@@ -43,13 +45,21 @@ impl Focus {
     /// Returns the kind of a history.
     #[must_use]
     pub fn of(history: &History) -> Self {
-        if history.is_gpu_cluster() {
+        if history.cell.kube_recording().is_some() {
+            Self::Nodes
+        } else if history.is_gpu_cluster() {
             Self::Gpus
         } else if traces::traits(&history.source).is_job_log {
             Self::Jobs
         } else {
             Self::Placement
         }
+    }
+
+    /// Whether the times of whole jobs decide.
+    #[must_use]
+    pub const fn is_of_jobs(self) -> bool {
+        matches!(self, Self::Jobs | Self::Gpus)
     }
 
     /// Returns the metrics that are shown first.
@@ -74,6 +84,12 @@ impl Focus {
                 ["gpu_waiting", "value"],
                 ["gpu_allocation", "value"],
             ],
+            Self::Nodes => [
+                ["nodes", "value"],
+                ["nodes_in_use", "value"],
+                ["cpu_waiting", "value"],
+                ["preemptions", "value"],
+            ],
         }
     }
 
@@ -83,6 +99,7 @@ impl Focus {
     pub const fn decisive(self) -> [Measure; 2] {
         match self {
             Self::Placement => [["cpu_waiting", "value"]; 2],
+            Self::Nodes => [["nodes_in_use", "value"]; 2],
             Self::Jobs => [["wait_s", "mean"], ["cpu_waiting", "value"]],
             Self::Gpus => [["completion_time_s", "mean"], ["gpu_waiting", "value"]],
         }

@@ -67,7 +67,8 @@ pub struct WindowArgs {
     /// Table of machine types that an autoscaler can rent.
     ///
     /// The columns are type, cpu, ram, gpu, price, boot, max, idle, peak and spot. These machine types are added to
-    /// the machines of --cluster, and replace the trace's own machines.
+    /// the machines of --cluster, and replace the trace's own machines. A Kubernetes recording only takes their prices, boot
+    /// times and power.
     #[arg(long, alias = "catalog", value_name = "FILE")]
     pub catalogue: Option<String>,
     /// Start at this time in the trace.

@@ -24,6 +24,8 @@ pub(crate) use self::fewest::is_enough;
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
 
+const NOT_DRAWN_FROM: &str = "no workload can be drawn from a Kubernetes recording";
+
 /// The work of a replay.
 #[derive(Clone, Debug)]
 pub struct Work {
@@ -129,6 +131,7 @@ impl Work {
             steady.from = reading.join(&steady.from);
             let from = traces::history(&steady.from, options, HistoryOptions::default())
                 .context(trace.to_owned())?;
+            ensure!(from.cell.kube.is_none(), NOT_DRAWN_FROM);
             let recording = steady.history(&from, length_us.unwrap_or(of.until_us));
             if recording.lives.is_empty() {
                 bail!(
@@ -148,6 +151,7 @@ impl Work {
         spec.from = reading.join(&spec.from);
         let whole = HistoryOptions { until_us: u64::MAX, ..of };
         let recording = traces::history(&spec.from, options, whole).context(trace.to_owned())?;
+        ensure!(recording.cell.kube.is_none(), NOT_DRAWN_FROM);
         if recording.end_us <= recording.begin_us {
             bail!("{trace}: nothing happens in {}, from which it is drawn", spec.from);
         }

@@ -10,7 +10,7 @@ use traces::internal::{SeriesOptions, TableOptions, read_carbon, read_spot_suppl
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
-const FORMATS: [(&str, [&str; 2]); 28] = [
+const FORMATS: [(&str, [&str; 2]); 29] = [
     ("google-2011-t0:DIR", ["cell_t0_machines.csv", "cell_t0_tasks.csv"]),
     ("google-2011:DIR", ["machine_events/part-0.csv", "task_events/part-0.csv"]),
     ("openb:DIR/nodes.csv,DIR/pods.csv", ["nodes.csv", "pods.csv"]),
@@ -39,6 +39,7 @@ const FORMATS: [(&str, [&str; 2]); 28] = [
     ("bitbrains:DIR", ["tasks.csv", "fragments.csv"]),
     ("jobs:DIR/jobs --catalogue DIR/table", ["table", "jobs"]),
     (BESIDE_JOBS, ["table", "unused"]),
+    ("kube-history:DIR/events", ["events", "unused"]),
 ];
 
 /// The source for which the first file is read as each kind of table beside a trace.

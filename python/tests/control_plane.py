@@ -45,7 +45,7 @@ class ControlPlane:
             pytest.skip("needs Kubernetes: run scripts/setup.sh test" if can_install else "needs micromamba")
         self.folder, self.token = folder, secrets.token_hex(16)
         self.environment = {"PATH": str(PROGRAMS), "HOME": str(folder), "KUBECONFIG": str(folder / "config")}
-        self.processes = {}
+        self.processes, self.command_lines = {}, {}
 
     def __enter__(self):
         with ExitStack() as self.cleanup:
@@ -66,8 +66,7 @@ class ControlPlane:
                 f"--service-account-issuer={self.url} --authorization-mode=RBAC",
                 "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
             )
-            urls = [f"{self.url}/readyz", f"{self.url}/api/v1/namespaces/default"]
-            self.wait(lambda: all(fetch(url, self.token, self.tls)[0] == 200 for url in urls))
+            self.wait_for_api_server()
             as_client = "--kubeconfig=config --secure-port=0 --leader-elect=false --kube-api-qps=500"
             self.start("kube-scheduler", as_client)
             self.start("kube-controller-manager", as_client, f"--controllers={CONTROLLERS}")
@@ -80,6 +79,7 @@ class ControlPlane:
     def write_credentials(self):
         request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=test -keyout key -out cert"
         words = [installed("openssl"), *request.split(), "-addext", "subjectAltName=IP:127.0.0.1"]
+        words += ["-addext", "basicConstraints=critical,CA:FALSE"]
         subprocess.run(words, cwd=self.folder, check=True, capture_output=True)
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self.tls.load_verify_locations(self.folder / "cert")
@@ -94,10 +94,30 @@ class ControlPlane:
 
     def start(self, *lines):
         name, *options = " ".join(lines).split()
+        self.command_lines[name] = lines
         words = [installed("setpriv"), "--pdeathsig=KILL", PROGRAMS / name, *options]
         with (self.folder / f"{name}.log").open("w") as log:
             process = running(*words, cwd=self.folder, env=self.environment, stdout=log, stderr=log)
             self.processes[name] = self.cleanup.enter_context(process)
+
+    def wait_for_api_server(self):
+        urls = [f"{self.url}/readyz", f"{self.url}/api/v1/namespaces/default"]
+        self.wait(lambda: all(fetch(url, self.token, self.tls)[0] == 200 for url in urls))
+
+    def restart_api_server(self):
+        """Kill the API server. The new one has forgotten all changes so far, so older watches expire."""
+        self.processes["kube-apiserver"].kill()
+        self.processes["kube-apiserver"].wait()
+        self.start(*self.command_lines["kube-apiserver"])
+        self.wait_for_api_server()
+
+    def config_of(self, namespace, account):
+        """Write a kubeconfig with the rights of a service account, and return its path."""
+        config = json.loads((self.folder / "config").read_text())
+        config["users"][0]["user"]["token"] = self.kubectl(f"create token -n {namespace} {account}").strip()
+        path = self.folder / f"config-{account}"
+        path.write_text(json.dumps(config))
+        return path
 
     def wait(self, is_done):
         deadline = time.monotonic() + 300

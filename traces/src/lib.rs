@@ -121,6 +121,9 @@ pub const FORMATS: &[(&str, &str)] = &{
 const ONLY_TABLES: &str =
     "the events of a synthetic trace can only be cut as tables: write `google-2011:DIR --tables`";
 
+const ONLY_REPLAYED: &str =
+    "a recording can only be replayed; to pack a cluster, give its dump to --manifests";
+
 const NO_PARQUET: &str = "this build has no Parquet: `make build` makes one that has";
 
 /// Tasks that a packing from scratch places unless told otherwise.
@@ -209,6 +212,9 @@ fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
     }
     let named = Source::new(source);
     let format = Format::of(&named)?;
+    if format.name == manifests::recording::FORMAT.name {
+        return Err(named.error(ONLY_REPLAYED));
+    }
     if named.reading.from.is_some() || named.reading.length.is_some() {
         return Err(
             named.error("--from and --for are for replays; --at chooses the moment to pack")
@@ -247,6 +253,9 @@ fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
 pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     let (source, sha256) = (history.source.clone(), history.sha256.clone());
     let wrong = |problem| TraceError::BadSource { given: source.clone(), problem };
+    if history.cell.kube.is_some() {
+        return Err(wrong(ONLY_REPLAYED.to_owned()));
+    }
     if history.generator.is_some() {
         return Err(wrong(ONLY_TABLES.to_owned()));
     }
@@ -384,9 +393,12 @@ fn read_history(
         history = read_window(source, options, of, form)?;
     } else {
         history = read_window(&reading.join(name), options, of, MachineForm::Complete)?;
-        catalogue
-            .replace_machines(&mut history, form)
-            .map_err(|it| Source::new(source).error(it))?;
+        let applied = if history.cell.kube.is_some() {
+            catalogue.price_nodes(&mut history)
+        } else {
+            catalogue.replace_machines(&mut history, form)
+        };
+        applied.map_err(|it| Source::new(source).error(it))?;
         history.source = named;
     }
     catalogue.sign(&mut history);
@@ -522,6 +534,9 @@ pub struct Traits {
     pub has_decisions: bool,
     /// Whether it is the events of a replay, with the workload beside them.
     pub has_workload_file: bool,
+    /// Whether it is the recording of a Kubernetes cluster. This is unstable.
+    #[doc(hidden)]
+    pub is_kube_recording: bool,
 }
 
 /// Returns the traits of a source, or of the trace that it is a part of. One that cannot be read has none.
@@ -540,17 +555,20 @@ pub fn traits(source: &str) -> Traits {
             is_job_log: is_job_table,
             has_decisions: false,
             has_workload_file: true,
+            is_kube_recording: false,
         };
     }
     let is_google_2011 = matches!(named.format, "google-2011" | "google-2011-4h");
+    let is_kube_recording = named.format == manifests::recording::FORMAT.name;
+    let is_google = is_google_2011 || named.format == "google-2019";
     Traits {
         is_google_2011,
         is_job_table: Format::of(&named).is_ok_and(|it| it.is_job_table),
         is_job_log: Format::of(&named).is_ok_and(Format::is_log),
-        has_decisions: (is_google_2011 || named.format == "google-2019")
-            && named.reading.from.is_none()
-            && named.reading.catalogue.is_none(),
+        has_decisions: (is_kube_recording || is_google && named.reading.catalogue.is_none())
+            && named.reading.from.is_none(),
         has_workload_file: false,
+        is_kube_recording,
     }
 }
 
@@ -622,6 +640,9 @@ fn history_of_part(
     let whole = history(part.of, options, HistoryOptions { follows_parents: false, ..of })?;
     if whole.generator.is_some() {
         return Err(Source::new(source).error(ONLY_TABLES));
+    }
+    if whole.cell.kube.is_some() {
+        return Err(Source::new(source).error("a Kubernetes cluster cannot be divided"));
     }
     part.check(source, &whole.cell.machines)?;
     let drawn = part::draw_over_time(whole, part.machine_count, part.seed);
@@ -699,6 +720,10 @@ pub mod internal {
     pub use crate::jobs::extra_columns::{ExtraColumn, ExtraColumns, keep_extra_columns};
     pub use crate::manifests::offered::kept::{Kept, is_control_plane};
     pub use crate::manifests::offered::{OfferedNode, Offering};
+    pub use crate::manifests::recording::daemons::follow_copied_nodes;
+    pub use crate::manifests::recording::fields::{RECORDED_KINDS, RecordedKind, Redaction};
+    pub use crate::manifests::recording::lines::{LineType, RECORDING_VERSION};
+    pub use crate::manifests::recording::pools::{has_spot_nodes, rent_from_pools};
     pub use crate::mapped::TableOptions;
     pub use crate::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::remarks::{Remarks, own_findings};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use cell::{Cell, Job, MachineId, TaskState};
+use cell::{Cell, Job, JobId, MachineId, TaskId, TaskState};
 
 use crate::history::{Act, Arrival, Decision, History, Outside, TaskNumber, What};
 
@@ -262,6 +262,7 @@ impl History {
     /// Begins the history at a later time. Tasks that would run then if nobody had waited are there at the beginning,
     /// without machines, and have only the rest of their work to do.
     pub(crate) fn begin_at(&mut self, from_us: u64) {
+        self.advance_daemons(from_us);
         let timeline = Timeline::of(self);
         let Timeline { first_of, arrives_us, ends_us, family_kills } = &timeline;
         let versions = timeline.versions_before(self, from_us);
@@ -356,12 +357,32 @@ impl History {
         self.lives[task as usize].acts = first..crate::submissions::small(self.acts.len());
     }
 
+    /// Gives the pods of a Kubernetes cluster the ids that their tasks have once only some tasks are kept.
+    fn retain_pods(&mut self, is_kept: &[bool]) {
+        let Some(kube) = &mut self.cell.kube else { return };
+        let mut old_pods = std::mem::take(&mut kube.live.pods);
+        let mut flags = is_kept.iter();
+        for (old_job, template) in std::mem::take(&mut kube.pods).into_iter().enumerate() {
+            let positions = (0..).take(self.cell.jobs[old_job].tasks.len());
+            let kept: Vec<u32> = positions.filter(|_| flags.next() == Some(&true)).collect();
+            for (position, &old_position) in (0..).zip(&kept) {
+                let pod = old_pods
+                    .remove(&TaskId { job: JobId::from_index(old_job), position: old_position });
+                kube.live.pods.extend(pod.map(|pod| {
+                    (TaskId { job: JobId::from_index(kube.pods.len()), position }, pod)
+                }));
+            }
+            kube.pods.extend((!kept.is_empty()).then_some(template));
+        }
+    }
+
     /// Keeps some tasks, and what concerns them. One whose parent goes never arrives. Returns the new numbers.
     pub(crate) fn retain_tasks(&mut self, is_kept: &[bool]) -> Vec<Option<TaskNumber>> {
         let mut numbers = 0..;
         let numbers: Vec<Option<TaskNumber>> =
             is_kept.iter().map(|&it| it.then(|| numbers.next()).flatten()).collect();
         let new = |task: TaskNumber| numbers[task as usize];
+        self.retain_pods(is_kept);
         let mut flags = is_kept.iter();
         let jobs = self.cell.jobs.iter().filter_map(|job| {
             if flags.as_slice()[..job.tasks.len()].iter().all(|&it| it) {

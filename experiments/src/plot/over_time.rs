@@ -66,6 +66,7 @@ impl ReplayFigure {
 
 const BY_LOAD: &str = "replay-load.svg";
 const BY_WIDTH: &str = "replay-widths.svg";
+const NODES: &str = "replay-nodes.svg";
 const STRANDED: &str = "replay-stranded.svg";
 const FRAGMENTATION: &str = "replay-fragmentation.svg";
 
@@ -75,6 +76,10 @@ pub(crate) fn captions() -> BTreeMap<&'static str, &'static str> {
         (
             BY_LOAD,
             "The metric on which the conclusion is based, at each offered load, with the recorded arrivals. “recorded” is the real scheduler at the trace’s own load.",
+        ),
+        (
+            NODES,
+            "The nodes that each policy needs. Without an autoscaler, these are the nodes with a pod other than a daemon.",
         ),
         (BY_WIDTH, "Mean wait by job size, which shows whether small or large jobs are favoured."),
         (
@@ -154,7 +159,21 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
             over_time("Fragmentation (%)", |it| Some(it.packing?.fragmentation * 100.0)),
         ),
     ];
-    if focus != Focus::Placement {
+    if focus == Focus::Nodes {
+        let chart = if crate::replay::fewest_nodes::rents(rows[0]) {
+            over_time("Nodes", |moment| Some(moment.sample.machines_up.count as f64))
+        } else {
+            over_time("Nodes in use", |moment| {
+                Some(
+                    (moment.sample.machines_up.count as f64
+                        * (1.0 - moment.packing?.empty_machines))
+                        .round(),
+                )
+            })
+        };
+        all.push((NODES, chart));
+    }
+    if focus.is_of_jobs() {
         let wait = |row: &Report, width: &str| {
             row.metrics
                 .rows()

@@ -24,7 +24,8 @@ use serde_json::{Map, Value};
 pub struct ReplayDesign {
     /// Policies to compare; the first is the baseline [default: borg-hybrid,kube-default,best-fit]
     ///
-    /// If --queue lists several disciplines, the default is borg-hybrid alone.
+    /// If --queue lists several disciplines, the default is borg-hybrid alone. For a Kubernetes recording, it is
+    /// kube-1.34,kube-1.34-most-allocated,shape-fit-2.
     ///
     /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. NAME+optimizer improves the placements of
     /// policy NAME with the optimizer. If the trace records its original schedule, the report shows that schedule as
@@ -52,6 +53,8 @@ pub struct ReplayDesign {
 }
 
 const POLICIES: [&str; 3] = ["borg-hybrid", "kube-default", "best-fit"];
+
+const POLICIES_FOR_CLUSTERS: [&str; 3] = ["kube-1.34", "kube-1.34-most-allocated", "shape-fit-2"];
 
 /// Parses values of `--queue` with commas between them.
 #[derive(Clone, Copy, Debug)]
@@ -94,7 +97,12 @@ impl ReplayDesign {
         if let Some(at) = (0..queues.len()).find(|&at| queues[..at].contains(&queues[at])) {
             bail!("--queue names {} twice", queues[at]);
         }
-        if self.policies.is_empty() {
+        if self.policies.is_empty()
+            && queues.len() == 1
+            && traces::traits(&self.config.trace).is_kube_recording
+        {
+            self.policies = POLICIES_FOR_CLUSTERS.map(str::to_owned).into();
+        } else if self.policies.is_empty() {
             let count = if queues.len() > 1 { 1 } else { POLICIES.len() };
             let first = self.config.policy_name();
             let all = [first].into_iter().chain(POLICIES.into_iter().filter(|&it| it != first));

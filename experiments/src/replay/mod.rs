@@ -12,6 +12,7 @@ mod autoscaling;
 pub(crate) mod design;
 pub mod effects;
 pub(crate) mod explore;
+pub(crate) mod fewest_nodes;
 pub mod output;
 pub mod page;
 pub mod results;
@@ -141,8 +142,11 @@ impl ReplayPlan {
         // Stranded resources and the offered load need an accounting, which the trace lacks.
         let accounting =
             if accounting == Accounting::Recorded { Accounting::Limits } else { accounting };
-        let options =
+        let mut options =
             Options { never_ran, warm_up_us, sample_every_us, ..Options::new(policy, accounting) };
+        if work.recording.cell.kube.is_some() {
+            options.after_eviction = replay::AfterEviction::Restart;
+        }
         let mut work = work.clone();
         work.follow_record(self.run.drain)?;
         Ok(Some(work.try_replay(&options, &mut (), false, None)?))

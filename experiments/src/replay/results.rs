@@ -171,7 +171,11 @@ impl ReplayTrace {
         Self {
             source: history.source.clone(),
             sha256: history.sha256.clone(),
-            machine_count: history.cell.machines.len(),
+            machine_count: if history.cell.kube.is_some() {
+                replay::offered_load::machine_count(history)
+            } else {
+                history.cell.machines.len()
+            },
             task_count: history.lives.len(),
             row_count: history.doctor.row_count(),
             doctor: history.doctor.findings.iter().map(Finding::of).collect(),
@@ -272,7 +276,11 @@ impl ReplayResults {
             let (measure, is_log) =
                 (verdict::decisive(focus, &loads), traces::traits(&history.source).is_job_log);
             for load in &mut loads {
-                load.verdict = verdict::headline(load, measure);
+                load.verdict = if focus == Focus::Nodes {
+                    super::fewest_nodes::headline(load, run.recorded.as_ref())
+                } else {
+                    verdict::headline(load, measure)
+                };
                 load.trust = is_log.then(|| verdict::trust(load, history, run.recorded.as_ref()));
             }
             verdict::conclude(&run.rows[0].policy, focus, &loads)

@@ -70,6 +70,9 @@ pub(crate) fn row_of(report: &Report, [key, statistic]: Measure) -> Option<Row<'
 
 /// Returns the metric that decides.
 pub(crate) fn decisive(focus: Focus, loads: &[LoadResults]) -> Measure {
+    if focus == Focus::Nodes {
+        return super::fewest_nodes::measure(&loads[0].rows[0]);
+    }
     let [first, other] = focus.decisive();
     let is_sound = |it: &Report| {
         let is_rare = it.metrics.value("censored_jobs").is_some_and(|it| it <= CENSORED_MAX);
@@ -87,6 +90,8 @@ fn weight(effect: &Effect) -> (bool, bool) {
 fn noun([key, _]: Measure) -> &'static str {
     match key {
         "wait_s" => "mean wait",
+        "nodes" => "number of nodes",
+        "nodes_in_use" => "number of nodes in use",
         "completion_time_s" => "mean job completion time",
         "gpu_waiting" => "share of GPU demand that waits",
         _ => "share of CPU demand that waits",

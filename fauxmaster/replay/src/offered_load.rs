@@ -231,7 +231,8 @@ pub(crate) fn machine_order(history: &History, seed: u64) -> Vec<Vec<usize>> {
 }
 
 /// Gives the cell `count` machines: the first ones of a random order, which is repeated for clones.
-/// A removed machine takes its pinned tasks with it. A clone has none, and fails with its original.
+/// A removed machine takes its pinned tasks with it. A clone fails with its original, and has no pinned tasks
+/// but the daemons of a Kubernetes node.
 pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
     history.log.starts = Default::default();
     let order = machine_order(history, seed);
@@ -268,4 +269,5 @@ pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
         }
     }
     history.decisions = Default::default();
+    traces::internal::follow_copied_nodes(history, &copies);
 }

@@ -87,6 +87,16 @@ fn arrive(history: &mut History, when: When<'_>, wanted: &dyn Fn(TaskNumber) -> 
     for (life, &group) in history.lives.iter().zip(&group_of) {
         is_fixed[group as usize] |= life.arrival == Arrival::AtBeginning;
     }
+    // So do the services and daemons of a cluster: a new revision of a Deployment makes sense only once.
+    if history.cell.kube.is_some() {
+        let mut is_batch = vec![false; history.lives.len()];
+        for (life, &group) in history.lives.iter().zip(&group_of) {
+            is_batch[group as usize] |= !life.acts.is_empty();
+        }
+        for (is_fixed, is_batch) in is_fixed.iter_mut().zip(is_batch) {
+            *is_fixed |= !is_batch;
+        }
+    }
     let times = |group: TaskNumber| match is_fixed[group as usize] {
         true => 1,
         false => wanted(group),
@@ -136,6 +146,9 @@ fn add_copy(
         let mut copied = history.cell.jobs[job].clone();
         copied.name = format!("{}+{copy}", copied.name);
         history.cell.jobs.push(copied);
+        if let Some(kube) = &mut history.cell.kube {
+            kube.copy_job(cell::JobId::from_index(job), 0..count);
+        }
         for task in tasks {
             number_of.insert(task, next);
             next += 1;

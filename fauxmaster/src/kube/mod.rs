@@ -4,6 +4,7 @@
 //! - [`real`]: the real kube-scheduler as a policy.
 //! - [`check`] and [`decisions`]: hold the model to cases with known outcomes, and to recorded decisions.
 //! - [`capacity`] and [`scale_down`]: how many more pods fit on a cluster, and which nodes it could do without.
+//! - `record`: writes the history of a running cluster to a file.
 //! - `eviction` and `safe_drain`: which pods may be evicted, and which drains hold under the cluster's own scheduler.
 
 pub mod capacity;
@@ -14,6 +15,8 @@ pub mod decisions;
 pub(crate) mod eviction;
 pub(crate) mod move_limits;
 pub mod real;
+#[cfg(feature = "kube-client")]
+pub(crate) mod record;
 pub(crate) mod safe_drain;
 pub mod scale_down;
 mod scaling;

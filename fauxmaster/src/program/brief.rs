@@ -106,6 +106,11 @@ impl Summary<'_> {
             Focus::Placement => {
                 &[["wait_s", "mean"], ["cpu_allocation", "value"], ["memory_allocation", "value"]]
             }
+            Focus::Nodes => &[
+                ["peak_nodes_in_use", "value"],
+                ["tasks_disrupted", "value"],
+                ["cpu_allocation", "value"],
+            ],
             Focus::Jobs => &[["completion_time_s", "mean"], ["cpu_allocation", "value"]],
             Focus::Gpus => &[["wait_s", "p99"], ["stranded_gpu", "value"]],
         };

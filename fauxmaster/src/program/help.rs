@@ -16,7 +16,7 @@ pub(super) const LAYOUT: Layout = Layout {
         },
         Group {
             heading: "Kubernetes",
-            common: "fits removable kube-check kube-decisions",
+            common: "fits removable kube kube-check kube-decisions",
             other: "",
         },
     ],

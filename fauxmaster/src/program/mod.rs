@@ -5,6 +5,7 @@ mod brief;
 mod cluster;
 mod describe;
 pub(crate) mod help;
+mod live_cluster;
 mod load;
 pub(crate) mod outputs;
 mod replay;
@@ -63,6 +64,11 @@ enum Command {
     ///
     /// Example: fauxmaster removable --manifests examples/manifests
     Removable(cluster::RemovableArgs),
+    /// Work with a running Kubernetes cluster.
+    ///
+    /// Example: fauxmaster kube record --context staging --for 24h --out day.jsonl.gz
+    #[command(subcommand)]
+    Kube(live_cluster::Command),
     /// Inspect a live cell that was saved by `borgcfg checkpoint`.
     ///
     /// You can query the cell's state at any log index in the file.
@@ -190,6 +196,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Why(args) => run_why(&args),
         Command::Fits(args) => cluster::fits(&args),
         Command::Removable(args) => cluster::removable(&args),
+        Command::Kube(command) => live_cluster::run(&command),
         Command::Load(args) => load::run(&args),
         Command::Replay(args) => replay::run(&args),
         Command::Describe(args) => describe::run(&args),

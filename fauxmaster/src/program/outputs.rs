@@ -21,7 +21,7 @@ pub(super) struct OutputArgs {
     ///
     /// `--trace google-2011:DIR` reads the folder back. Implies --per-processor.
     #[arg(long, value_name = "DIR", conflicts_with = "recorded")]
-    events: Option<PathBuf>,
+    pub(super) events: Option<PathBuf>,
     /// Write all events to this folder as Parquet files.
     ///
     /// The files use the schema of Google's 2019 trace. Implies --per-processor.

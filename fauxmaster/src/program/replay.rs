@@ -90,6 +90,7 @@ fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option
     let real = run.real_scheduler()?;
     let options = run.options(real.as_ref().map(RealScheduler::policy))?;
     run.exclude_for(&options, saves.then_some(Feature::Checkpoint))?;
+    run.exclude_for(&options, args.outputs.events.is_some().then_some(Feature::Events))?;
     let writes = args.outputs.writes_trace() || saves;
     let mut work = if writes { run.read()? } else { run.read_in_segments()? };
     let options = run.prepare(&mut work, options)?;
@@ -237,7 +238,7 @@ fn in_full(
 ) -> anyhow::Result<String> {
     let noted = Noted { report, notes: notes(history) };
     let units = args.detail.detail(args.json).units();
-    if args.config.recorded && history.log.starts.is_empty() {
+    if args.config.recorded && history.log.starts.is_empty() && history.cell.kube.is_none() {
         return of_recorded(run, noted, args.json, units);
     }
     if args.json {

@@ -40,7 +40,7 @@ pub fn check_recorded(trace: &str) -> anyhow::Result<()> {
     ensure!(
         traits.has_decisions || traits.is_job_log,
         "{trace}: the recorded schedule is known only for google-2011-4h, google-2011:DIR and parts of them, for \
-         google-2019:DIR, and for logs of jobs with their starts, from their beginning"
+         google-2019:DIR, kube-history:FILE, and for logs of jobs with their starts, from their beginning"
     );
     Ok(())
 }
@@ -139,7 +139,8 @@ impl Run {
     /// Refuses what the recorded scheduler did not do.
     fn check_unchanged(&self) -> anyhow::Result<()> {
         check_recorded(&self.trace)?;
-        let plain = RunConfig { trace: self.trace.clone(), ..RunConfig::default() };
+        let plain =
+            RunConfig { trace: self.trace.clone(), after_eviction: None, ..RunConfig::default() };
         let differences = self.differences(&plain.unchecked(&[self.policy_name().to_owned()]));
         let is_log = traces::traits(&self.trace).is_job_log;
         let is_honoured = |name: &str| {

@@ -69,7 +69,8 @@ pub struct RunConfig {
     /// Initial period to exclude from all metrics [default: 1h]
     ///
     /// The period is excluded because the trace's original scheduler placed the tasks that run at the start. For a
-    /// job table, the default is 0s. A --recorded schedule that is too short for the default has no warm-up.
+    /// job table or a Kubernetes recording, the default is 0s.
+    /// A --recorded schedule that is too short for the default has no warm-up.
     #[arg(long, value_name = "TIME")]
     pub warm_up: Option<TimeArg>,
     /// Interval at which the cell's state is sampled for metrics.
@@ -301,6 +302,8 @@ pub struct RunConfig {
     pub commit: Option<CommitName>,
 
     /// What happens to an evicted task's progress [default: continue]
+    ///
+    /// For a Kubernetes recording, the default is restart.
     #[arg(long, value_enum)]
     pub after_eviction: Option<AfterEvictionName>,
     /// Run time after which a simulated task saves its progress.
@@ -332,6 +335,7 @@ pub struct RunConfig {
     /// Rent and release machines with this cluster autoscaler.
     ///
     /// The autoscaler can rent the machine types of --catalogue, and any other machine type that has a `max` count.
+    /// In a Kubernetes recording, it rents nodes from the cluster's own pools.
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscaler: Option<AutoscalerName>,

@@ -42,10 +42,16 @@ pub enum Feature {
     Renting,
     Dedicated,
     ProvisionHook,
+    KubeRecording,
+    AddedRules,
+    RightSize,
+    MoreFailures,
+    Events,
 }
 
 const ONE_ORDER: &str = "both set the order in which waiting work is scheduled";
 const ONE_SIZE: &str = "each sets the number of machines";
+const OWN_REQUESTS: &str = "pods keep their recorded requests";
 const FIXED_DEMAND: &str = "the lower bound needs a demand that does not depend on scheduling";
 
 const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
@@ -91,6 +97,23 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
         F::FewestMachines,
         "the search needs many replays, but a kube-scheduler process serves only one",
     ),
+    (
+        F::KubeRecording,
+        F::Real,
+        "the stand-in for the API server cannot add, change or delete nodes",
+    ),
+    (F::KubeRecording, F::AddedRules, "pods and nodes keep their recorded rules"),
+    (F::KubeRecording, F::Autoscaling, OWN_REQUESTS),
+    (F::KubeRecording, F::RightSize, OWN_REQUESTS),
+    (F::KubeRecording, F::Speeds, "pods have no kinds that a table of speeds could name"),
+    (F::KubeRecording, F::Migration, "Kubernetes cannot move a running pod"),
+    (F::KubeRecording, F::Dedicated, "the nodes of a pool are shared"),
+    (
+        F::KubeRecording,
+        F::MoreFailures,
+        "a deleted node is not a failure that ends; use --machine-mtbf",
+    ),
+    (F::KubeRecording, F::Events, "those tables cannot hold the rules of pods and nodes"),
 ];
 
 impl Feature {
@@ -120,6 +143,13 @@ impl Feature {
             Self::Dedicated => "`--autoscaler per-task` or `wait-then-rent`",
             Self::ProvisionHook => "the hook `provision`",
             Self::Speeds => "`--speeds`",
+            Self::KubeRecording => "a Kubernetes recording",
+            Self::AddedRules => {
+                "`--cells`, `--preset`, `--spread`, `--spread-services` or `--taint-gpu-nodes`"
+            }
+            Self::RightSize => "`--right-size`",
+            Self::MoreFailures => "`--machines-fail`",
+            Self::Events => "`--events`",
         }
     }
 }
@@ -186,6 +216,13 @@ impl Run {
             (F::Schedulers, self.schedulers.is_some()),
             (F::Speeds, !self.speeds.is_empty()),
             (F::Renting, self.autoscaler.is_some()),
+            (F::KubeRecording, self.is_kube_recording()),
+            (
+                F::AddedRules,
+                self.cells.is_some() || self.spread || self.spread_services || self.taint_gpu_nodes,
+            ),
+            (F::RightSize, self.right_size.is_some()),
+            (F::MoreFailures, self.machines_fail.is_some()),
             (F::Dedicated, matches!(self.autoscaler, Some(PerTask | WaitThenRent))),
         ])
     }

@@ -56,7 +56,12 @@ impl Work {
     /// Without machines for rent the hook is not called: a policy for version 0.3 may have a helper method of this name.
     fn provision_hook<'o>(&self, options: &'o Options) -> Option<&'o str> {
         let place = options.policy.hooks()?.first_of(&["provision"])?;
-        self.has_terms(|terms| terms.is_for_rent).then_some(place)
+        self.has_machines_for_rent().then_some(place)
+    }
+
+    /// The nodes of a Kubernetes recording become rentable when a replay is prepared.
+    fn has_machines_for_rent(&self) -> bool {
+        self.recording.cell.kube_recording().is_some() || self.has_terms(|terms| terms.is_for_rent)
     }
 
     /// Whether a replay rents machines, and so has no fixed capacity.
@@ -161,7 +166,7 @@ impl Run {
         let renter = hook.or(self.autoscaler.map(|_| "--autoscaler"));
         match renter {
             Some(it) => ensure!(
-                work.has_terms(|it| it.is_for_rent),
+                work.has_machines_for_rent(),
                 "{it} needs machines for rent: --catalogue, or max= in --cluster"
             ),
             None => ensure!(
@@ -171,7 +176,9 @@ impl Run {
         }
         ensure!(
             self.spot_rate.is_none() && self.spot_series.is_none()
-                || renter.is_some() && work.has_terms(|it| it.is_spot),
+                || renter.is_some()
+                    && (work.has_terms(|it| it.is_spot)
+                        || traces::internal::has_spot_nodes(&work.recording)),
             "--spot-rate and --spot-series need --autoscaler, and a type with spot=true"
         );
         ensure!(
@@ -184,6 +191,19 @@ impl Run {
             "--series-start needs --carbon or --spot-series"
         );
         Ok(())
+    }
+
+    /// Lets the autoscaler or the hook `provision` rent the nodes of a Kubernetes recording.
+    pub(super) fn open_pools(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
+        let rents = |options| self.autoscaler.is_some() || work.provision_hook(options).is_some();
+        if work.recording.cell.kube_recording().is_none() || !policies.iter().any(rents) {
+            return Ok(());
+        }
+        ensure!(
+            policies.iter().all(rents),
+            "the hook `provision` replaces the recorded nodes, so all policies need it"
+        );
+        traces::internal::rent_from_pools(&mut work.recording).map_err(anyhow::Error::msg)
     }
 
     /// Completes the scenario, with the series on the trace's clock.

@@ -120,6 +120,10 @@ impl RunConfig {
     #[must_use]
     pub fn unchecked(mut self, policies: &[String]) -> Run {
         (self.policy, self.recorded) = (policies.first().cloned(), false);
+        // A recording begins with the real state of its cluster.
+        if self.is_kube_recording() {
+            self.warm_up.get_or_insert(TimeArg(Duration::ZERO));
+        }
         self.warm_up.get_or_insert(WARM_UP);
         self.complete_accounting(policies);
         self.apply_preset();
@@ -184,6 +188,10 @@ impl RunConfig {
         self.accounting == Some(AccountingName::Reclaimed)
             && self.reclaim.is_none()
             && self.autoscaling().is_none()
+    }
+
+    pub(crate) fn is_kube_recording(&self) -> bool {
+        self.trace.starts_with("kube-history:")
     }
 
     fn is_swf(&self) -> bool {

@@ -29,7 +29,10 @@ impl RunConfig {
 
     pub(crate) fn after_eviction(&self) -> AfterEvictionName {
         self.after_eviction.unwrap_or(
-            match self.has_master_rules() || self.checkpoint_interval.is_some() {
+            match self.has_master_rules()
+                || self.checkpoint_interval.is_some()
+                || self.is_kube_recording()
+            {
                 true => AfterEvictionName::Restart,
                 false => AfterEvictionName::Continue,
             },
@@ -63,9 +66,9 @@ impl RunConfig {
         self
     }
 
-    /// Returns the options that need not be written beside this one's `--rules`.
+    /// Returns the options that need not be written beside this one's `--rules` and trace.
     pub(super) fn baseline(&self) -> Self {
-        let of_rules = Self { rules: self.rules, ..UNSTATED.clone() };
+        let of_rules = Self { rules: self.rules, trace: self.trace.clone(), ..UNSTATED.clone() };
         Self {
             after_eviction: Some(of_rules.after_eviction()),
             pass_every: Some(of_rules.pass_every()),

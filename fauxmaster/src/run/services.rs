@@ -144,7 +144,7 @@ impl Run {
             let job: &cell::Job = history.cell.job(job);
             job.tasks.len() > 1 && job.spread.is_empty() && !job.different_machines
         };
-        (options.policy.abilities().reads_pods && services(history).any(is_unspread)).then_some(
+        (options.policy.abilities().reads_pods && history.cell.kube.is_none() && services(history).any(is_unspread)).then_some(
             "The tasks of a trace are bare pods, which Kubernetes does not spread; --spread-services treats each service as a Deployment.",
         )
     }

@@ -162,6 +162,7 @@ impl Run {
         self.check_for(work, policies)?;
         self.warn(work, first);
         self.change(work, first.seed);
+        self.open_pools(work, policies)?;
         self.operate(work, policies)?;
         self.right_size(work);
         let as_read = std::mem::replace(&mut work.scenario, self.scenario()?);

@@ -6,7 +6,7 @@ use crate::kube_dumps::File;
 use crate::program::run;
 
 /// Returns an object with the fields of a patch, at any depth.
-fn patched(mut object: Value, patch: &Value) -> Value {
+pub(crate) fn patched(mut object: Value, patch: &Value) -> Value {
     let Some(fields) = patch.as_object() else { return patch.clone() };
     if object.is_null() {
         return patch.clone();

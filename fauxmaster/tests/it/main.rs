@@ -22,6 +22,7 @@ mod kube;
 mod kube_binary;
 mod kube_drains;
 mod kube_dumps;
+mod kube_history;
 mod master_rules;
 mod openb;
 mod options;

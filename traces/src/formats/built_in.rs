@@ -94,7 +94,7 @@ pub(super) const MANIFESTS: Format = Format {
     snapshot: Some(|Reader { source, examiner, hash, .. }| {
         Ok((manifests::read(&source.path("DIR")?, examiner, hash)?, Workload::All))
     }),
-    recognises: is_kubernetes,
+    recognises: |probe| is_kubernetes(probe) && !manifests::recording::recognises(probe),
     ..Format::new(
         "manifests",
         "manifests:PATH",

@@ -25,6 +25,7 @@ pub(crate) const ALL: &[Format] = &[
     built_in::OPENB,
     built_in::CELL,
     built_in::MANIFESTS,
+    crate::manifests::recording::FORMAT,
     built_in::SCALED,
     built_in::PART,
     built_in::SWF,

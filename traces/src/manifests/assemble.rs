@@ -54,7 +54,7 @@ const TASK_COUNT_MAX: u64 = 10_000_000;
 /// `128m`.
 const BYTES_MIN: i64 = 1 << 20;
 /// Label that contains a namespace's name, so that selectors can use it. The API server sets it.
-const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
+pub(super) const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
 
 /// Returns the error for a wrong field of an object.
 pub(super) fn entry(place: &Place, line: u64, identity: &Identity, fault: &Fault) -> TraceError {
@@ -162,7 +162,7 @@ pub(super) fn assemble(
         return Err(cause);
     }
     set_bands(&mut cell, &kube);
-    kube.namespaces = namespaces(&dump, &kube.pods);
+    kube.namespaces = namespaces(&dump.namespaces, &kube.pods);
     let live: Vec<&LivePod> =
         pods_of.into_iter().flatten().chain(alone.iter().map(|&at| &dump.pods[at])).collect();
     (kube.budgets, kube.live.budgets_evicting_unready) =
@@ -534,7 +534,7 @@ fn system_class(value: i32) -> PriorityClass {
 }
 
 /// Sets the jobs' priorities, which depend on the Kubernetes priorities of all pods.
-fn set_bands(cell: &mut Cell, kube: &Objects) {
+pub(super) fn set_bands(cell: &mut Cell, kube: &Objects) {
     let priorities = priorities(&kube.pods.iter().map(|pod| pod.priority).collect());
     for (job, pod) in cell.jobs.iter_mut().zip(&kube.pods) {
         job.priority = priorities[&pod.priority];
@@ -543,8 +543,11 @@ fn set_bands(cell: &mut Cell, kube: &Objects) {
 
 /// Returns the labels of all namespaces that are in the dump or have a pod. The labels include the
 /// namespace's name.
-fn namespaces(dump: &Dump, pods: &[Pod]) -> BTreeMap<String, Labels> {
-    let mut namespaces = dump.namespaces.clone();
+pub(super) fn namespaces(
+    known: &BTreeMap<String, Labels>,
+    pods: &[Pod],
+) -> BTreeMap<String, Labels> {
+    let mut namespaces = known.clone();
     for pod in pods {
         if !namespaces.contains_key(&pod.namespace) {
             namespaces.insert(pod.namespace.clone(), Labels::new());

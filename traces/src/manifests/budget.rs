@@ -15,6 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cell::internal::{BudgetRule, PodCount};
 use cell::kube::{DisruptionBudget, Selector};
 use k8s_openapi::api::policy::v1 as policy;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -30,10 +31,8 @@ use crate::error::quoted;
 enum Protection {
     /// The status says how many pods may be disrupted.
     Allowed(i64),
-    /// At least this number or percentage of pods must stay healthy.
-    MinAvailable(IntOrString),
-    /// At most this number or percentage of pods may be missing.
-    MaxUnavailable(IntOrString),
+    /// The spec says how many pods must stay healthy.
+    Rule(BudgetRule),
     /// The budget has no rule, and so allows no disruption.
     NotStated,
 }
@@ -44,6 +43,8 @@ pub(super) struct Budget {
     namespace: String,
     selector: Option<Selector>,
     protection: Protection,
+    /// The rule of the spec, whatever the status says.
+    pub(super) rule: BudgetRule,
     /// Names of pods that already count as disrupted.
     disrupted: BTreeSet<String>,
     /// Whether a pod that is not ready may be evicted, if the policy or the status says so.
@@ -63,18 +64,15 @@ impl Budget {
         let selector = selector.map_err(|fault| fault.within("spec.selector"))?;
         let status = of.status.as_ref();
         let allowed = status.and_then(|status| status.disruptions_allowed);
-        let min = spec.and_then(|spec| spec.min_available.clone());
-        let max = spec.and_then(|spec| spec.max_unavailable.clone());
-        for (key, bound) in [("minAvailable", &min), ("maxUnavailable", &max)] {
-            if let Some(bound) = bound {
-                scaled(bound, 0).map_err(|fault| fault.within(key).within("spec"))?;
-            }
-        }
-        let protection = match (allowed, min, max) {
-            (Some(allowed), ..) => Protection::Allowed(i64::from(allowed)),
-            (None, Some(min), _) => Protection::MinAvailable(min),
-            (None, None, Some(max)) => Protection::MaxUnavailable(max),
-            (None, None, None) => Protection::NotStated,
+        let count = |key, bound: Option<&IntOrString>| {
+            bound.map(pod_count).transpose().map_err(|fault| fault.within(key).within("spec"))
+        };
+        let min = count("minAvailable", spec.and_then(|spec| spec.min_available.as_ref()))?;
+        let max = count("maxUnavailable", spec.and_then(|spec| spec.max_unavailable.as_ref()))?;
+        let rule = min.map(BudgetRule::MinAvailable).or(max.map(BudgetRule::MaxUnavailable));
+        let protection = match allowed {
+            Some(allowed) => Protection::Allowed(i64::from(allowed)),
+            None => rule.map_or(Protection::NotStated, Protection::Rule),
         };
         let disrupted = status.and_then(|status| status.disrupted_pods.as_ref());
         let policy = spec.and_then(|spec| spec.unhealthy_pod_eviction_policy.as_deref());
@@ -86,7 +84,18 @@ impl Budget {
             selector: selector.filter(|selector| empty_selects_all || !selector.0.is_empty()),
             protection,
             disrupted: disrupted.into_iter().flatten().map(|(name, _)| name.clone()).collect(),
+            rule: rule.unwrap_or(BudgetRule::MaxUnavailable(PodCount::Number(0))),
         })
+    }
+
+    /// Returns the budget for a replay, which counts the disruptions itself.
+    pub(super) fn without_status(self) -> DisruptionBudget {
+        DisruptionBudget {
+            namespace: self.namespace,
+            selector: self.selector,
+            allowed: 0,
+            disrupted: BTreeSet::new(),
+        }
     }
 }
 
@@ -154,33 +163,26 @@ struct Health {
     expected: i64,
 }
 
-/// Returns how many pods may be disrupted. The numbers and percentages have been checked.
+/// Returns how many pods may be disrupted.
 fn allowed(protection: &Protection, health: Health) -> i64 {
     let Health { healthy, selected, expected } = health;
-    let expected = match protection {
-        Protection::MinAvailable(IntOrString::Int(_)) => selected,
-        Protection::MinAvailable(IntOrString::String(_)) | Protection::MaxUnavailable(_) => {
-            expected
-        }
-        Protection::Allowed(_) | Protection::NotStated => 1,
-    };
-    if expected == 0 {
-        return 0;
-    }
-    let of = |bound: &IntOrString| scaled(bound, expected).unwrap_or(expected);
-    let desired = match protection {
-        Protection::Allowed(allowed) => return (*allowed).max(0),
-        Protection::MinAvailable(min) => of(min),
-        Protection::MaxUnavailable(max) => (expected - of(max)).max(0),
+    let rule = match *protection {
+        Protection::Allowed(allowed) => return allowed.max(0),
         Protection::NotStated => return 0,
+        Protection::Rule(rule) => rule,
     };
-    (healthy - desired).max(0)
+    let expected = if matches!(rule, BudgetRule::MinAvailable(PodCount::Number(_))) {
+        selected
+    } else {
+        expected
+    };
+    if expected == 0 { 0 } else { (healthy - rule.required(expected)).max(0) }
 }
 
-/// Returns a number as it is, or a percentage of `total`, rounded up.
-fn scaled(bound: &IntOrString, total: i64) -> Result<i64, Fault> {
+/// Reads a number or a percentage.
+fn pod_count(bound: &IntOrString) -> Result<PodCount, Fault> {
     match bound {
-        IntOrString::Int(number @ 0..) => Ok(i64::from(*number)),
+        IntOrString::Int(number @ 0..) => Ok(PodCount::Number(number.unsigned_abs())),
         IntOrString::Int(number) => Err(Fault::new(format_args!("{number} is negative"))),
         IntOrString::String(text) => {
             let percent = text
@@ -194,15 +196,15 @@ fn scaled(bound: &IntOrString, total: i64) -> Result<i64, Fault> {
                         quoted(text)
                     ))
                 })?;
-            let hundredths = i128::from(percent) * i128::from(total);
-            // No factor is negative.
-            Ok(i64::try_from((hundredths + 99) / 100).unwrap_or(i64::MAX))
+            Ok(PodCount::Percent(percent))
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::BudgetRule::{MaxUnavailable, MinAvailable};
+    use super::PodCount::{Number, Percent};
     use super::*;
 
     #[test]
@@ -211,26 +213,25 @@ mod tests {
             let health = Health { healthy, selected: 5, expected };
             assert_eq!(allowed(&protection, health), result, "{protection:?} {health:?}");
         };
-        let percent = |text: &str| IntOrString::String(text.to_owned());
         check(Protection::Allowed(3), 0, 0, 3);
-        check(Protection::MinAvailable(IntOrString::Int(2)), 5, 5, 3);
-        check(Protection::MinAvailable(IntOrString::Int(9)), 5, 5, 0);
-        check(Protection::MinAvailable(percent("50%")), 5, 5, 2); // 5 - ceil(2.5)
-        check(Protection::MaxUnavailable(IntOrString::Int(1)), 5, 5, 1);
-        check(Protection::MaxUnavailable(IntOrString::Int(1)), 4, 5, 0); // one pod is missing
-        check(Protection::MaxUnavailable(percent("25%")), 5, 5, 2); // 5 - (5 - ceil(1.25))
+        check(Protection::Rule(MinAvailable(Number(2))), 5, 5, 3);
+        check(Protection::Rule(MinAvailable(Number(9))), 5, 5, 0);
+        check(Protection::Rule(MinAvailable(Percent(50))), 5, 5, 2); // 5 - ceil(2.5)
+        check(Protection::Rule(MaxUnavailable(Number(1))), 5, 5, 1);
+        check(Protection::Rule(MaxUnavailable(Number(1))), 4, 5, 0); // one pod is missing
+        check(Protection::Rule(MaxUnavailable(Percent(25))), 5, 5, 2); // 5 - (5 - ceil(1.25))
         check(Protection::NotStated, 5, 5, 0);
         // Pods without a controller.
-        check(Protection::MaxUnavailable(IntOrString::Int(1)), 5, 0, 0);
-        check(Protection::MinAvailable(percent("50%")), 5, 0, 0);
-        check(Protection::MinAvailable(IntOrString::Int(2)), 5, 0, 3);
+        check(Protection::Rule(MaxUnavailable(Number(1))), 5, 0, 0);
+        check(Protection::Rule(MinAvailable(Percent(50))), 5, 0, 0);
+        check(Protection::Rule(MinAvailable(Number(2))), 5, 0, 3);
     }
 
     #[test]
     fn a_bound_is_a_number_or_a_percentage() {
         for text in ["", "%", "5", "-5%", "101%", "x%", "1.5%", "+5%"] {
-            assert!(scaled(&IntOrString::String(text.to_owned()), 10).is_err(), "{text}");
+            assert!(pod_count(&IntOrString::String(text.to_owned())).is_err(), "{text}");
         }
-        assert!(scaled(&IntOrString::Int(-1), 10).is_err());
+        assert!(pod_count(&IntOrString::Int(-1)).is_err());
     }
 }

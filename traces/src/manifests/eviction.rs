@@ -10,12 +10,13 @@ use k8s_openapi::api::{batch::v1 as batch, core::v1 as core};
 
 use super::tree::{Spot, Tree};
 
-const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
+pub(super) const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
 const SAFE_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 
 /// Annotations that protect a pod, and those that protect a node. The second of each is Karpenter's former name.
-const POD_PROTECTIONS: [&str; 2] = ["karpenter.sh/do-not-disrupt", "karpenter.sh/do-not-evict"];
-const NODE_PROTECTIONS: [&str; 3] = [
+pub(super) const POD_PROTECTIONS: [&str; 2] =
+    ["karpenter.sh/do-not-disrupt", "karpenter.sh/do-not-evict"];
+pub(super) const NODE_PROTECTIONS: [&str; 3] = [
     "karpenter.sh/do-not-disrupt",
     "karpenter.sh/do-not-consolidate",
     "cluster-autoscaler.kubernetes.io/scale-down-disabled",

@@ -39,6 +39,7 @@ mod owners;
 mod pile;
 mod pod;
 mod quantity;
+pub(crate) mod recording;
 mod resize;
 mod selector;
 mod spelling;

@@ -25,7 +25,7 @@ use crate::input::Place;
 
 /// Annotation of a pod that a kubelet runs by itself, and of which the API server has only a
 /// mirror.
-const MIRROR: &str = "kubernetes.io/config.mirror";
+pub(super) const MIRROR: &str = "kubernetes.io/config.mirror";
 /// Annotation that says when Helm creates an object.
 const HOOK: &str = "helm.sh/hook";
 /// Fields that only older API versions have.
@@ -253,7 +253,7 @@ impl<'d> Reading<'d> {
         })
     }
 
-    fn pod(&self) -> Result<LivePod, Fault> {
+    pub(super) fn pod(&self) -> Result<LivePod, Fault> {
         let pod: core::Pod = self.decode()?;
         let spec = pod.spec.as_ref().ok_or_else(|| Fault::of("spec", "missing"))?;
         let mut template = template(spec, Some(&pod.metadata), &self.identity.namespace)

@@ -13,6 +13,7 @@
 mod autoscaling;
 pub(crate) mod hook_timer;
 pub(crate) mod migration;
+mod node_evictions;
 mod outages;
 pub(crate) mod provisioning;
 mod reclamation;
@@ -34,6 +35,7 @@ type Make = fn(&Kernel<'_, '_>, Option<&Saved>) -> Option<Box<dyn Controller>>;
 /// All controllers. Those that are due at the same moment act in this order.
 pub(crate) const CONTROLLERS: &[Make] = &[
     outages::make,
+    node_evictions::make,
     reclamation::make,
     usage_model::make,
     speeds::make,
@@ -49,6 +51,8 @@ pub(crate) const CONTROLLERS: &[Make] = &[
 pub(crate) struct Saved {
     pub hook_timer: hook_timer::State,
     pub migration: migration::State,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unfinished_drains: Option<Refused>,
     pub outages: outages::State,
     pub provisioning: provisioning::State,
 }

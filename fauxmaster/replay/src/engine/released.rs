@@ -91,6 +91,7 @@ impl TryFrom<StoredPaused> for Paused {
 fn from_version_1(stored: StoredPaused) -> Option<Paused> {
     let mut record = stored.record?;
     let controllers = controllers::Saved {
+        unfinished_drains: None,
         outages: Default::default(),
         hook_timer: controllers::hook_timer::State {
             is_due_now: record.is_tick_wanted,

@@ -16,6 +16,7 @@ mod capacity;
 mod completion;
 mod gangs;
 mod hard_rules;
+mod kubernetes;
 mod observed;
 mod rentals;
 #[cfg(test)]
@@ -51,6 +52,7 @@ impl<'a> Invariants<'a> {
         let all: Vec<Box<dyn Invariant>> = vec![
             Box::new(capacity::Capacity),
             Box::new(hard_rules::HardRules),
+            Box::new(kubernetes::Kubernetes::default()),
             Box::new(gangs::Gangs::default()),
             Box::new(budgets::Budgets::default()),
             Box::new(rentals::Rentals),

@@ -194,7 +194,10 @@ impl<'a> Observed<'a> {
     /// Returns how many tasks like this one an empty machine certainly holds: by their limits, and with whole GPUs.
     pub(super) fn copies_on(&self, number: TaskNumber, machine: &Machine) -> u64 {
         let job = self.job_of(number);
-        if !job.constraints.iter().all(|constraint| constraint.allows(&machine.attributes)) {
+        // Whether a pod fits also depends on taints, daemons and other pods.
+        if self.input.history.cell.kube.is_some()
+            || !job.constraints.iter().all(|constraint| constraint.allows(&machine.attributes))
+        {
             return 0;
         }
 

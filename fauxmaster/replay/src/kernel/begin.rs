@@ -70,6 +70,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             machines.ids().filter(|&machine| machines.state(machine) != MachineState::Open)
         {
             snapshot.close(machine.index());
+            snapshot.set_present(machine.index(), machines.is_up(machine));
         }
 
         let timeline = setup.hooks.map(|_| {

@@ -50,7 +50,15 @@ pub(super) fn disruption(
     Refusal::WrongPhase.unless(kernel.tasks[number].machine().is_some())?;
     Refusal::Pinned.unless(!kernel.setup.history.cell.job(job).tied_to_machines)?;
     Refusal::BudgetOfTask
+        .unless(pod_budgets_allow(kernel, [kernel.tasks.id(number)].into_iter()))?;
+    Refusal::BudgetOfTask
         .unless(count * disruption_size(kernel, job) <= disruptions_left(kernel, job))
+}
+
+/// Whether the disruption budgets of a Kubernetes cluster allow evicting all these pods. A pod that has not started is free.
+fn pod_budgets_allow(kernel: &Kernel<'_, '_>, tasks: impl Iterator<Item = TaskId>) -> bool {
+    let running = tasks.filter(|&task| kernel.tasks[kernel.tasks.number(task)].is_running());
+    kernel.tasks.pod_budgets().is_none_or(|budgets| budgets.allow(running, kernel.now_us))
 }
 
 /// Checks all about a rearrangement that does not need the policy's filters.
@@ -82,18 +90,20 @@ pub(super) fn is_open_to(kernel: &Kernel<'_, '_>, number: TaskNumber, machine: M
         && kernel.session.leaves_open(kernel.tasks.id(number), machine.index())
 }
 
-/// Checks an eviction. Only a hook evicts by choice; a lack of room or memory knows no budget.
+/// Checks an eviction. Only hooks and drains evict by choice; a taint or a lack of room or memory knows no budget.
 pub(super) fn eviction(
     kernel: &Kernel<'_, '_>,
     number: TaskNumber,
     cause: EndCause,
 ) -> Result<(), Refusal> {
     let task = &kernel.tasks[number];
-    if cause == EndCause::Evicted {
+    if matches!(cause, EndCause::Evicted | EndCause::Drained) {
         disruption(kernel, number, 1)?;
     }
     Refusal::WrongPhase.unless(task.machine().is_some())?;
-    Refusal::Production.unless(cause == EndCause::OutOfMemory || !task.band.is_prod())
+    Refusal::Production.unless(
+        cause == EndCause::OutOfMemory || cause.is_loss_of_machine() || !task.band.is_prod(),
+    )
 }
 
 /// Checks that an elastic job runs, and that it can run at a size.
@@ -177,7 +187,11 @@ fn failure_domains(kernel: &Kernel<'_, '_>, id: TaskId, new: &[BoundTask]) -> Re
 pub(crate) fn drain(kernel: &Kernel<'_, '_>, rows: &[usize]) -> Result<(), Refusal> {
     let history = kernel.setup.history;
     let mut budgets: BTreeMap<JobId, usize> = BTreeMap::new();
-    for task in rows.iter().flat_map(|&row| kernel.snapshot().tasks_on(row)) {
+    let tasks = || rows.iter().flat_map(|&row| kernel.snapshot().workload_on(row));
+    Refusal::BudgetOnMachine.unless(pod_budgets_allow(kernel, tasks()))?;
+    for task in tasks() {
+        Refusal::HasProtectedPod
+            .unless(history.cell.recorded_spec(task).is_none_or(|spec| !spec.keeps_node))?;
         let job = history.cell.job(task.job);
         if job.tied_to_machines || has_limit_per_rack(job) || history.is_gang(task.job) {
             return Err(Refusal::HasUnmovableTask);

@@ -102,6 +102,7 @@ pub(crate) enum Refusal {
     OutOfRange,
     NoSupply,
     HasUnmovableTask,
+    HasProtectedPod,
     BudgetOnMachine,
     DisruptionsAreOff,
 }
@@ -128,6 +129,7 @@ impl fmt::Display for Refusal {
             Self::HasUnmovableTask => {
                 "a task there is pinned, of a gang, or has a rule about racks"
             }
+            Self::HasProtectedPod => "a pod there must not be evicted",
             Self::BudgetOnMachine => "a disruption budget is used up",
             Self::DisruptionsAreOff => "the last tasks did not end",
         })

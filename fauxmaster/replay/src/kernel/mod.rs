@@ -5,7 +5,7 @@
 //! | modules | job |
 //! |---|---|
 //! | `setup` | the input, which does not change |
-//! | `agenda`, `tasks`, `machines`, `handover`, `relations`, `work` | the state; each is a type that knows no kernel |
+//! | `agenda`, `tasks`, `machines`, `handover`, `pod_budgets`, `relations`, `work` | the state; each is a type that knows no kernel |
 //! | `command`, `apply`, `checks`, `view` | the interface to controllers |
 //! | `transitions` | the changes of state |
 //! | `session`, `timeline` | what the scheduler and its hooks are told |
@@ -24,6 +24,7 @@ pub(crate) mod command;
 pub(crate) mod handover;
 pub(crate) mod machines;
 mod pause;
+mod pod_budgets;
 mod relations;
 pub(crate) mod saved;
 mod services;
@@ -178,6 +179,11 @@ impl<'a> Kernel<'a, '_> {
     /// Iterates over the tasks that run or are about to start on a machine.
     pub(crate) fn tasks_on(&self, machine: MachineId) -> impl Iterator<Item = TaskNumber> {
         self.snapshot().tasks_on(machine.index()).iter().map(|&id| self.tasks.number(id))
+    }
+
+    /// Iterates over the tasks on a machine that are not daemons of a Kubernetes cluster.
+    pub(crate) fn workload_on(&self, machine: MachineId) -> impl Iterator<Item = TaskNumber> {
+        self.snapshot().workload_on(machine.index()).map(|id| self.tasks.number(id))
     }
 
     /// Returns the GPU devices of a task, one bit each.

@@ -9,6 +9,7 @@ use traces::history::{History, TaskNumber};
 
 use super::Setup;
 use super::agenda::{EventKind, ExpectedEvent};
+use super::pod_budgets::PodBudgets;
 use crate::options::NeverRan;
 use crate::pool;
 use crate::progress::Progress;
@@ -199,6 +200,14 @@ impl Task {
         Some(machine)
     }
 
+    /// Returns when the task got the machine that it has.
+    pub(crate) fn placed_us(&self) -> Option<u64> {
+        if let Phase::Starting { placed_us, .. } = self.phase {
+            return Some(placed_us);
+        }
+        self.is_running().then_some(self.log.attempt.placed_us)
+    }
+
     pub(crate) const fn limit(&self) -> CpuAndMemory {
         CpuAndMemory { milli_cpu: self.load.milli_cpu, bytes: self.load.bytes }
     }
@@ -239,6 +248,7 @@ pub(crate) struct Tasks<'a> {
     id_of_version: Vec<TaskId>,
     first_version: Vec<TaskNumber>,
     totals: Bands<Tally>,
+    pod_budgets: Option<PodBudgets<'a>>,
     /// The time at which the replay began, if it began with an empty cell.
     empty_start_us: Option<u64>,
     holds_never_ran: bool,
@@ -263,6 +273,7 @@ impl<'a> Tasks<'a> {
                     .map_or_else(|| objective.worth(id), |worth| worth * count),
             };
             let home = match task.state {
+                _ if history.cell.is_daemon(id) => task.only_on,
                 TaskState::Running { on: Some(Host::Machine(machine)) } if job.tied_to_machines => {
                     Some(machine)
                 }
@@ -277,6 +288,7 @@ impl<'a> Tasks<'a> {
             id_of_version: history.ids(),
             first_version: history.first_versions(),
             totals: Bands::default(),
+            pod_budgets: PodBudgets::of(&history.cell),
             empty_start_us: (setup.scenario.start == Start::Empty).then_some(began_us),
             holds_never_ran: setup.options.never_ran == NeverRan::Hold || history.holds_never_ran,
         }
@@ -294,6 +306,10 @@ impl<'a> Tasks<'a> {
         self.change(number, |task| task.phase = phase);
     }
 
+    pub(super) fn set_version(&mut self, number: TaskNumber, version: TaskNumber) {
+        self.change(number, |task| task.version = version);
+    }
+
     pub(super) fn set_size(&mut self, number: TaskNumber, band: Band, load: Load) {
         self.change(number, |task| {
             task.band = band;
@@ -305,9 +321,25 @@ impl<'a> Tasks<'a> {
     fn change(&mut self, number: TaskNumber, change: impl FnOnce(&mut Task)) {
         self.totals[self.all[number as usize].band].initial_waiting -= self.initial_weight(number);
         self.for_totals_of(number, |total, load| *total -= load);
+        self.count_for_budgets(number, -1);
         change(&mut self[number]);
+        self.count_for_budgets(number, 1);
         self.for_totals_of(number, |total, load| *total += load);
         self.totals[self.all[number as usize].band].initial_waiting += self.initial_weight(number);
+    }
+
+    #[inline]
+    fn count_for_budgets(&mut self, number: TaskNumber, sign: i64) {
+        let task = &self.all[number as usize];
+        if let Some(budgets) = &mut self.pod_budgets
+            && (task.is_running() || task.is_waiting())
+        {
+            budgets.count(self.id_of_version[task.version as usize], task.is_running(), sign);
+        }
+    }
+
+    pub(super) fn pod_budgets(&self) -> Option<&PodBudgets<'a>> {
+        self.pod_budgets.as_ref()
     }
 
     /// Calls `update` for each total that includes a task.

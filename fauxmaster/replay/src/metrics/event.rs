@@ -133,6 +133,8 @@ pub(crate) struct State<'a> {
     pub charged: [i64; 6],
     /// The fields of [`Packing`](super::Packing) in millionths.
     pub packing: Millionths,
+    /// The open machines that have no task, pinned ones aside.
+    pub empty_machine_count: u64,
 }
 
 /// What has happened to a task.

@@ -208,6 +208,12 @@ impl Gauge {
         }
     }
 
+    /// Returns the number of empty machines at the last reading.
+    pub(crate) fn empty_count(&self) -> u64 {
+        let [_, empty, _] = self.sums.counts;
+        empty.unsigned_abs()
+    }
+
     /// Returns what was stranded on each machine at the last reading.
     pub(crate) fn stranded(&self) -> Vec<[i64; 3]> {
         self.of_row.iter().map(|it| it.stranded).collect()

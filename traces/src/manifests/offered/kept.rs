@@ -9,7 +9,7 @@ use super::daemons::{home, is_daemon};
 use super::sizes::{room_left, total};
 use crate::manifests::daemon::may_run;
 
-const CONTROL_PLANE: [&str; 3] = ["control-plane", "master", "controlplane"];
+pub(crate) const CONTROL_PLANE: [&str; 3] = ["control-plane", "master", "controlplane"];
 
 /// Whether a node runs the control plane or its etcd. This is unstable.
 #[must_use]

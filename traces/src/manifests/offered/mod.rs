@@ -8,7 +8,7 @@ mod cells;
 mod daemons;
 mod derive;
 pub(crate) mod kept;
-mod pools;
+pub(super) mod pools;
 mod sizes;
 mod type_names;
 mod workload;
@@ -249,7 +249,7 @@ fn offers(
 }
 
 /// Returns the labels that matter to the pods that are no daemons.
-fn keys_of_workload<'a>(cell: &'a Cell, kube: &'a Objects) -> BTreeSet<&'a str> {
+pub(super) fn keys_of_workload<'a>(cell: &'a Cell, kube: &'a Objects) -> BTreeSet<&'a str> {
     let mut keys = BTreeSet::from([ZONE]);
     for (task, job, _) in cell.tasks().filter(|(task, ..)| !is_daemon(cell, kube, *task)) {
         keys.extend(keys_read_by(

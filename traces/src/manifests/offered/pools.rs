@@ -7,12 +7,12 @@ use cell::kube::{HOSTNAME, Labels, Node, Pod, Taint, Volume, ZONE};
 use crate::catalogue::INSTANCE_TYPE;
 use crate::manifests::node::gpu_count;
 
-pub(super) const ARCH: &str = "kubernetes.io/arch";
-pub(super) const OS: &str = "kubernetes.io/os";
-pub(super) const OLD_INSTANCE_TYPE: &str = "beta.kubernetes.io/instance-type";
+pub(crate) const ARCH: &str = "kubernetes.io/arch";
+pub(crate) const OS: &str = "kubernetes.io/os";
+pub(crate) const OLD_INSTANCE_TYPE: &str = "beta.kubernetes.io/instance-type";
 
 /// The labels in which providers and installers name a node's pool.
-const POOL_LABELS: [&str; 10] = [
+pub(crate) const POOL_LABELS: [&str; 10] = [
     "karpenter.sh/nodepool",
     "karpenter.sh/provisioner-name",
     "eks.amazonaws.com/nodegroup",
@@ -26,7 +26,7 @@ const POOL_LABELS: [&str; 10] = [
 ];
 
 /// The labels of nodes that their provider may take away.
-pub(super) const SPOT_LABELS: [(&str, &str); 5] = [
+pub(crate) const SPOT_LABELS: [(&str, &str); 5] = [
     ("karpenter.sh/capacity-type", "spot"),
     ("eks.amazonaws.com/capacityType", "SPOT"),
     ("cloud.google.com/gke-spot", "true"),
@@ -52,7 +52,7 @@ const HARDWARE_LABELS: [&str; 13] = [
 ];
 
 /// Parts of the keys of taints that tell a node's present condition, and that a healthy new node does not have.
-const PASSING_TAINTS: [&str; 15] = [
+pub(crate) const PASSING_TAINTS: [&str; 15] = [
     "node.kubernetes.io/not-ready",
     "node.kubernetes.io/unreachable",
     "node.kubernetes.io/unschedulable",
@@ -75,14 +75,14 @@ pub(super) fn describes_hardware(key: &str) -> bool {
 }
 
 /// Returns a node's instance type.
-pub(super) fn type_of(node: &Node) -> Option<&str> {
+pub(crate) fn type_of(node: &Node) -> Option<&str> {
     [INSTANCE_TYPE, OLD_INSTANCE_TYPE, cell::Machine::TYPE_ATTRIBUTES[0]]
         .iter()
         .find_map(|key| node.labels.get(*key))
         .map(String::as_str)
 }
 
-pub(super) fn is_spot(node: &Node) -> bool {
+pub(crate) fn is_spot(node: &Node) -> bool {
     SPOT_LABELS.iter().any(|(key, value)| node.labels.get(*key).is_some_and(|own| own == value))
 }
 
@@ -91,7 +91,7 @@ pub(super) fn has_gpus(node: &Node) -> bool {
 }
 
 /// Returns what a new node has in common with a present one. The name and the cordon still describe the present node.
-pub(super) fn as_model(node: &Node) -> Node {
+pub(crate) fn as_model(node: &Node) -> Node {
     // The drivers of local volumes have labels of their own for a node's name.
     let names_node = |key: &str, value: &String| {
         (*value == node.name || Some(value) == node.labels.get(HOSTNAME))
@@ -107,7 +107,7 @@ pub(super) fn as_model(node: &Node) -> Node {
 }
 
 /// Yields the node labels on which the hard rules and spread constraints of a pod depend.
-pub(super) fn keys_read_by<'a>(
+pub(crate) fn keys_read_by<'a>(
     pod: &'a Pod,
     volumes: &'a [Volume],
 ) -> impl Iterator<Item = &'a str> {
@@ -130,14 +130,14 @@ pub(super) fn keys_read_by<'a>(
 }
 
 /// Returns the labels that all these nodes have.
-pub(super) fn shared_labels(nodes: &[&Node]) -> Labels {
+pub(crate) fn shared_labels(nodes: &[&Node]) -> Labels {
     let mut labels = nodes.first().map(|node| node.labels.clone()).unwrap_or_default();
     labels.retain(|key, value| nodes.iter().all(|node| node.labels.get(key) == Some(value)));
     labels
 }
 
 /// The present nodes of one pool in one zone.
-pub(super) struct Group<'a> {
+pub(crate) struct Group<'a> {
     /// The pool's own name if no other pool has that, and otherwise the name of its first node.
     pub pool_name: String,
     /// The pool's nodes in all zones.
@@ -156,7 +156,7 @@ struct PoolKey<'a> {
 }
 
 /// Groups nodes that differ only in their type, as far as a pod that reads these labels can tell.
-pub(super) fn groups<'a>(models: &'a [Node], read_keys: &BTreeSet<&str>) -> Vec<Group<'a>> {
+pub(crate) fn groups<'a>(models: &'a [Node], read_keys: &BTreeSet<&str>) -> Vec<Group<'a>> {
     let keys = POOL_LABELS.into_iter().chain([ARCH, OS, ZONE]).chain(read_keys.iter().copied());
     let (zone_keys, pool_keys): (Vec<&str>, Vec<&str>) =
         keys.filter(|key| !describes_hardware(key)).partition(|key| key.contains("/zone"));

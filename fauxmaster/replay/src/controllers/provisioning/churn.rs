@@ -25,7 +25,7 @@ pub(super) struct Churn {
 impl Churn {
     /// Counts a consolidation of some machines.
     pub(super) fn count_drain(&mut self, rows: &[usize], kernel: &Kernel<'_, '_>) {
-        for task in rows.iter().flat_map(|&row| kernel.tasks_on(MachineId::from_index(row))) {
+        for task in rows.iter().flat_map(|&row| kernel.workload_on(MachineId::from_index(row))) {
             let key = kernel.setup().life(task).key;
             let count = self.drain_counts.entry(key.job).or_default().entry(key.index).or_default();
             *count += 1;
@@ -47,7 +47,7 @@ impl Churn {
             let count = self.drain_counts.get(&key.job).and_then(|of_job| of_job.get(&key.index));
             count.is_some_and(|&count| count >= DRAINS_MAX)
         };
-        self.first_protected.is_some() && kernel.tasks_on(machine).any(is_protected)
+        self.first_protected.is_some() && kernel.workload_on(machine).any(is_protected)
     }
 
     pub(super) fn warning(&self) -> Option<String> {

@@ -460,7 +460,7 @@ impl Provisioning {
 }
 
 fn is_vacant(machine: MachineId, kernel: &Kernel<'_, '_>) -> bool {
-    kernel.snapshot().tasks_on(machine.index()).is_empty()
+    kernel.snapshot().workload_count(machine.index()) == 0
         && kernel.machines().is_up(machine)
         && kernel.machines().is_rented(machine)
 }

@@ -221,6 +221,7 @@ impl Kernel<'_, '_> {
             } else {
                 Millionths::default()
             },
+            empty_machine_count: self.books.gauge.empty_count(),
             tasks: self.tasks.totals(),
             capacity: self.machines.capacity(),
             charged: self.books.unlimited_demand.to_array(),

@@ -46,6 +46,14 @@ impl Kernel<'_, '_> {
 
     /// Lets a task wait for a machine.
     pub(in crate::kernel) fn submit(&mut self, number: TaskNumber) {
+        // A daemon does not exist while its node is absent.
+        if let Some(home) = self.tasks[number].home
+            && !self.machines.is_up(home)
+            && self.setup.history.cell.is_daemon(self.tasks.id(number))
+        {
+            return self.stranded.entry(home).or_default().push(number);
+        }
+
         self.trace_event(number, TaskEventKind::Submit, None);
         if std::mem::take(&mut self.tasks[number].is_changed) {
             self.trace_event(number, TaskEventKind::UpdatePending, None);

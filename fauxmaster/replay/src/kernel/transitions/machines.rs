@@ -19,6 +19,11 @@ impl<'a> Kernel<'a, '_> {
         change(&mut self.machines);
         if self.machines.is_up(machine) != was_up {
             self.meter_machine(machine);
+            if self.setup.history.cell.kube.is_some() {
+                self.session.set_present(machine.index(), !was_up, self.now_ms());
+                // A spread constraint may allow more once a domain is gone.
+                self.retry_waiting();
+            }
         }
         let is_open = self.machines.state(machine) == MachineState::Open;
         if is_open != was_open {
@@ -39,7 +44,13 @@ impl<'a> Kernel<'a, '_> {
         // A recorded schedule has evictions of its own, which come a little later.
         if !self.setup.scenario.is_recorded {
             for number in self.tasks_on(machine).collect::<Vec<_>>() {
-                self.evict(number, cause);
+                if self.setup.history.cell.is_daemon(self.tasks.id(number)) {
+                    // A daemon is not missed, and starts again if its node comes back.
+                    self.take_away(number, EndCause::ScaledDown);
+                    self.submit(number);
+                } else {
+                    self.evict(number, cause);
+                }
             }
         }
         self.emit(Event::MachineDown(machine));
@@ -55,7 +66,12 @@ impl<'a> Kernel<'a, '_> {
         self.emit_machine_up(machine);
         self.notify(Notice::RoomFreed(machine));
         for number in self.stranded.remove(&machine).unwrap_or_default() {
-            self.start_at_home(number, machine);
+            if !self.setup.history.cell.is_daemon(self.tasks.id(number)) {
+                self.start_at_home(number, machine);
+            } else if self.tasks[number].phase() != Phase::Gone {
+                self.tasks[number].home = Some(machine);
+                self.submit(number);
+            }
         }
         self.retry_waiting();
     }
@@ -65,7 +81,7 @@ impl<'a> Kernel<'a, '_> {
         if self.machines.is_rented(machine) {
             self.give_back(machine, ReturnCause::Failed);
         } else {
-            if self.tasks_on(machine).next().is_some() {
+            if self.workload_on(machine).next().is_some() {
                 self.count_disruption_round();
             }
             self.books.watch.rental(self.now_us, machine, false, self.setup.history);
@@ -93,11 +109,7 @@ impl<'a> Kernel<'a, '_> {
             self.carry_over(number, new);
         }
         self.notify(Notice::SizeChanged(new));
-        for number in self.tasks.numbers() {
-            if self.tasks[number].home == Some(old) {
-                self.tasks[number].home = Some(new);
-            }
-        }
+        self.move_homes(old, new);
 
         let was_up = self.machines.is_up(old);
         let is_up = was_up || self.machines.is_up(new);
@@ -108,6 +120,24 @@ impl<'a> Kernel<'a, '_> {
             self.emit_machine_up(new);
         }
         self.retry_waiting();
+    }
+
+    /// Pins the tasks of a machine's old row to its new row, on which its running tasks are already.
+    fn move_homes(&mut self, old: MachineId, new: MachineId) {
+        // The later daemons of a Kubernetes node have their own rows, so a large cluster need not be searched.
+        let candidates: Vec<TaskNumber> = if self.setup.history.cell.kube_recording().is_some() {
+            if let Some(daemons) = self.stranded.remove(&old) {
+                self.stranded.entry(new).or_default().extend(daemons);
+            }
+            self.tasks_on(new).collect()
+        } else {
+            self.tasks.numbers().filter(|&number| self.tasks[number].home.is_some()).collect()
+        };
+        for number in candidates {
+            if self.tasks[number].home == Some(old) {
+                self.tasks[number].home = Some(new);
+            }
+        }
     }
 
     /// Lets an attempt go on in another row of the same machine.
@@ -189,10 +219,11 @@ impl<'a> Kernel<'a, '_> {
 
     pub(in crate::kernel) fn give_back(&mut self, machine: MachineId, cause: ReturnCause) {
         let task_count =
-            self.tasks_on(machine).filter(|&task| self.tasks[task].is_running()).count() as u64;
+            self.workload_on(machine).filter(|&task| self.tasks[task].is_running()).count() as u64;
         let is_interrupted = cause == ReturnCause::Interrupted;
         // A task that is about to start is kept from ending too, and so is a gang for which empty machines are collected.
-        if self.tasks_on(machine).next().is_some() || is_interrupted && self.tasks.any_waiting() {
+        if self.workload_on(machine).next().is_some() || is_interrupted && self.tasks.any_waiting()
+        {
             self.count_disruption_round();
         }
 

@@ -169,6 +169,9 @@ impl Kernel<'_, '_> {
         }
 
         self.books.watch.passes(self.now_us);
+        if let Some(budgets) = self.tasks.pod_budgets() {
+            self.session.set_disruptions_allowed(budgets.all_allowed(self.now_us));
+        }
         let mut homeless: BTreeMap<TaskId, Victim> = BTreeMap::new();
         for step in self.session.pass(self.now_ms()) {
             match step {

@@ -26,7 +26,7 @@ impl Kernel<'_, '_> {
 
         let old_id = self.tasks.id(number);
         let Task { band, load, .. } = self.tasks[version];
-        self.tasks[number].version = version;
+        self.tasks.set_version(number, version);
         self.tasks.set_size(number, band, load);
         self.emit_task(number, TaskEvent::Updated { version });
 

@@ -16,6 +16,7 @@ pub(crate) mod fewest;
 pub(crate) mod harm;
 pub(crate) mod jobs;
 pub(crate) mod migrations;
+pub(crate) mod nodes;
 pub(crate) mod packing;
 pub(crate) mod record;
 pub(crate) mod recovery;
@@ -99,6 +100,7 @@ collectors! {
     energy: energy::Energy,
     carbon: carbon::Carbon,
     rentals: rentals::Rentals,
+    nodes: nodes::Nodes,
 }
 
 /// All metrics, in the order of tables.
