@@ -106,7 +106,7 @@ def test_a_recording_survives_a_restart_and_a_kill_and_has_no_secrets(cluster, t
 
 def test_the_example_works_in_comparisons_studies_and_benchmarks(tmp_path):
     policies = "kube-1.34,kube-1.34-most-allocated"
-    command(f"experiments replay --trace {EXAMPLE} --policies {policies} --seeds 2 --out {tmp_path}/replay")
+    command(f"experiments replay --trace {EXAMPLE} --policies {policies} --out {tmp_path}/replay")
     results = json.loads((tmp_path / "replay/results.json").read_text())
     assert results["loads"][0]["verdict"].startswith("kube-1.34-most-allocated needs the fewest nodes")
     real, modelled = (

@@ -7,7 +7,7 @@ use replay::metrics::Unit;
 
 use super::results::LoadResults;
 
-/// A policy that leaves this much more of the CPU demand waiting than another one saves nodes by not running pods. Our choice.
+/// A policy that leaves this much more of the CPU demand waiting than the first one saves nodes by not running pods. Our choice.
 const WAITING_EXCESS_MAX: f64 = 0.02;
 
 /// Policies within this share of the best are named with it.
@@ -26,55 +26,70 @@ pub(super) fn measure(report: &Report) -> Measure {
     [if rents(report) { "nodes" } else { "nodes_in_use" }, "value"]
 }
 
-fn names<'a>(rows: impl Iterator<Item = &'a Report>) -> String {
-    Vec::from_iter(rows.map(|row| row.policy.as_str())).join(", ")
+fn listed<'a>(label: &str, rows: impl Iterator<Item = &'a Report>) -> Option<String> {
+    let names = Vec::from_iter(rows.map(|row| row.policy.as_str()));
+    (!names.is_empty()).then(|| format!("{label}: {}.", names.join(", ")))
 }
 
-pub(super) fn headline(load: &LoadResults, recorded: Option<&Report>) -> Option<String> {
+/// Names the policy with the fewest nodes, unless chance or waiting pods may explain its lead over the first policy.
+pub(super) fn headline(load: &LoadResults, recorded: Option<&Report>) -> String {
     let first = &load.rows[0];
-    let [key, _] = measure(first);
-    let least_waiting = load.rows.iter().map(|row| value(row, "cpu_waiting")).reduce(f64::min)?;
-    let runs_pods = |row: &&Report| value(row, "cpu_waiting") <= least_waiting + WAITING_EXCESS_MAX;
-    let best = load
-        .rows
-        .iter()
-        .filter(runs_pods)
-        .min_by(|a, b| value(a, key).total_cmp(&value(b, key)))?;
+    let [key, statistic] = measure(first);
     let nodes = |row: &Report| amount(value(row, key), Unit::Number);
-
-    let mut text = if load.rows.len() == 1 {
-        format!("{} needs {} nodes on average", best.policy, nodes(best))
-    } else {
-        format!("{} needs the fewest nodes: {} on average", best.policy, nodes(best))
+    let effect = |row: &Report| {
+        load.effects.iter().find(|effect| effect.is(&row.policy, [key, statistic, "all"]))
     };
-    let mut others = Vec::from_iter(
-        (best.policy != first.policy).then(|| format!("{} under {}", nodes(first), first.policy)),
-    );
-    others.extend(
-        recorded
-            .filter(|row| row.metrics.value(key).is_some())
-            .map(|row| format!("{} as recorded", nodes(row))),
-    );
-    if !others.is_empty() {
-        text += &format!(", against {}", others.join(" and "));
-    }
-    text.push('.');
-
-    let as_few = || {
-        load.rows.iter().filter(|row| {
-            row.policy != best.policy && value(row, key) <= value(best, key) * (1.0 + TIED)
+    let needs_fewer = |row: &&Report| {
+        effect(row).is_some_and(|effect| {
+            effect.difference < 0.0
+                && effect.is_large
+                && effect.interval.is_none_or(|interval| !interval.spans_zero())
         })
     };
-    for (label, names) in [
-        ("About as few", names(as_few().filter(runs_pods))),
-        ("Not counted, because more pods wait", names(as_few().filter(|row| !runs_pods(row)))),
-    ] {
-        if !names.is_empty() {
-            text += &format!(" {label}: {names}.");
+    let runs_pods = |row: &&Report| {
+        value(row, "cpu_waiting") <= value(first, "cpu_waiting") + WAITING_EXCESS_MAX
+    };
+    let (better, slower): (Vec<_>, Vec<_>) =
+        load.rows.iter().filter(needs_fewer).partition(runs_pods);
+
+    let mut sentences = Vec::new();
+    if let Some(best) = better.iter().min_by(|a, b| value(a, key).total_cmp(&value(b, key))) {
+        sentences.push(format!(
+            "{} needs the fewest nodes: {} on average, against {} under {}.",
+            best.policy,
+            nodes(best),
+            nodes(first),
+            first.policy
+        ));
+        let is_tied = |row: &&Report| {
+            row.policy != best.policy && value(row, key) <= value(best, key) * (1.0 + TIED)
+        };
+        sentences.extend(listed("About as few", better.iter().copied().filter(is_tied)));
+        if effect(best).is_some_and(|effect| effect.interval.is_none()) {
+            sentences.push(
+                "Whether that is chance cannot be judged without more resamples (--seeds)."
+                    .to_owned(),
+            );
         }
+    } else {
+        let others =
+            if load.rows.len() > 1 { ", and no other policy clearly does better" } else { "" };
+        sentences.push(format!(
+            "{} needs {} nodes on average{others}.",
+            first.policy,
+            nodes(first)
+        ));
     }
+    sentences.extend(listed("Fewer nodes, but more waiting pods", slower.into_iter()));
+    sentences.extend(
+        recorded
+            .filter(|row| row.metrics.value(key).is_some())
+            .map(|row| format!("The recorded schedule has {}.", nodes(row))),
+    );
     if !rents(first) {
-        text += " These are the nodes in use; --autoscaler shows how many could be returned.";
+        sentences.push(
+            "These are the nodes in use; --autoscaler shows how many could be returned.".to_owned(),
+        );
     }
-    Some(text)
+    sentences.join(" ")
 }

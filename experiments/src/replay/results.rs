@@ -132,10 +132,15 @@ impl LoadResults {
             let peak = load.peak.map(|it| format!("; at its peak {it:.2}")).unwrap_or_default();
             Some(format!("{:.3} ({}{peak})", load.value, load.resource))
         };
+        let machines =
+            crate::number::counted(self.rows[0].samples[0].sample.machines_up.count, "machine");
+        let cell = if self.focus == Focus::Nodes && self.rows[0].offered_load.is_none() {
+            format!("Autoscaled from {machines}")
+        } else {
+            format!("Offered load {} on {machines}", of(&|it| load(it).unwrap_or_default()))
+        };
         format!(
-            "Offered load {} on {}; start: {}; queue: {}; accounting: {}.",
-            of(&|it| load(it).unwrap_or_default()),
-            crate::number::counted(self.rows[0].samples[0].sample.machines_up.count, "machine"),
+            "{cell}; start: {}; queue: {}; accounting: {}.",
             self.rows[0].start,
             match self.is_by_queue() {
                 true => "as named".to_owned(),
@@ -277,7 +282,7 @@ impl ReplayResults {
                 (verdict::decisive(focus, &loads), traces::traits(&history.source).is_job_log);
             for load in &mut loads {
                 load.verdict = if focus == Focus::Nodes {
-                    super::fewest_nodes::headline(load, run.recorded.as_ref())
+                    Some(super::fewest_nodes::headline(load, run.recorded.as_ref()))
                 } else {
                     verdict::headline(load, measure)
                 };

@@ -38,7 +38,15 @@ fn assert_same_replays(one: &str, other: &str) {
     for options in
         ["--recorded", "--policy kube-1.34", "--policy shape-fit-2 --autoscaler karpenter-style"]
     {
-        let metrics = |text| replay(File::of(text).path(), options).report["metrics"].take();
+        let metrics = |text| {
+            let outcome = replay(File::of(text).path(), options);
+            let starts: Vec<f64> = outcome.attempts.iter().map(|attempt| attempt.start).collect();
+            (
+                ["nodes", "nodes_in_use", "cpu_waiting", "stranded_cpu", "preemptions"]
+                    .map(|key| outcome.metric(key)),
+                starts,
+            )
+        };
         assert_eq!(metrics(one), metrics(other), "{options}");
     }
 }
