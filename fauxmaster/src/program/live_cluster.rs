@@ -47,11 +47,12 @@ pub(super) fn run(Command::Record(args): &Command) -> anyhow::Result<ExitCode> {
     use signal_hook::flag;
 
     use super::NAME;
-    use crate::kube::record::{Options, record};
+    use crate::kube::record::{Options, record, watch};
 
     let tell = |text: &str| terminal::note(NAME, text);
     let cluster = kube_watch::Cluster::find(args.kubeconfig.as_deref(), args.context.as_deref())?;
     tell(&format!("context {}, server {}", cluster.context, cluster.server));
+    let updates = watch(cluster)?;
 
     // The first signal ends the recording, and a second one the program.
     let is_stopped = Arc::default();
@@ -66,7 +67,7 @@ pub(super) fn run(Command::Record(args): &Command) -> anyhow::Result<ExitCode> {
         is_stopped: &is_stopped,
         tell: &tell,
     };
-    crate::cli::say(NAME, &record(cluster, &options)?);
+    crate::cli::say(NAME, &record(&updates, &options)?);
     Ok(ExitCode::SUCCESS)
 }
 

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::{Change, Resource, Update};
+use crate::{Change, Resource, Update, login};
 
 /// The objects in one page of a list, as with `kubectl`.
 const PAGE_SIZE: u32 = 500;
@@ -30,6 +30,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(8);
 
 /// A watch that has not failed for this long has been accepted. An expired one fails at once, but with HTTP 200.
 const PROBATION: Duration = Duration::from_millis(500);
+
+/// If the next watch takes longer to begin, changes arrive too late, which is a gap.
+const RENEWAL_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Deserialize)]
 struct Page {
@@ -79,20 +82,21 @@ impl Follower {
                 sleep_until(earliest_next).await;
                 continue;
             };
-            let (code, cause) = match error.downcast_ref() {
-                Some(kube::Error::Api(status)) => (status.code, status.message.clone()),
-                _ => (0, error.root_cause().to_string()),
+            let code = match error.downcast_ref() {
+                Some(kube::Error::Api(status)) => status.code,
+                _ => 0,
             };
+            let cause = login::cause(&error, &self.config);
             match code {
                 // 504 answers a version from the future, as after etcd was restored.
                 410 | 504 => self.version = None,
                 // A login plugin may have handed out a certificate that has expired.
-                401 => self.client = Client::try_from(self.config.clone()).unwrap_or(self.client),
+                401 => self.client = login::log_in(&self.config).unwrap_or(self.client),
                 _ => {}
             }
             match self.heard {
                 Some(since) => self.send(Change::Lost { since, cause })?,
-                None if matches!(code, 410 | 429) && self.pause < PAUSE_MAX => {}
+                None if matches!(code, 410 | 429 | 500..) && self.pause < PAUSE_MAX => {}
                 None => {
                     return self.send(Change::Failed(anyhow!(
                         "cannot list and watch {}: {cause}",
@@ -126,7 +130,7 @@ impl Follower {
         let mut parameters = ListParams::default().limit(PAGE_SIZE);
         loop {
             let page: Page =
-                in_time(self.client.request(self.request().list(&parameters)?)).await?;
+                within(SILENCE_MAX, self.client.request(self.request().list(&parameters)?)).await?;
             for object in page.items.unwrap_or_default() {
                 self.send(Change::Seen(object))?;
             }
@@ -147,26 +151,29 @@ impl Follower {
         let request =
             self.request().watch(&WatchParams::default().timeout(WATCH_SECONDS), &version)?;
         self.version = Some(version);
-        let mut events = pin!(in_time(self.client.request_events::<Value>(request)).await?);
+        let patience = if self.is_watching { RENEWAL_MAX } else { SILENCE_MAX };
+        let mut events =
+            pin!(within(patience, self.client.request_events::<Value>(request)).await?);
+        let mut is_accepted = false;
         loop {
-            let event = match timeout(
-                if self.is_watching { SILENCE_MAX } else { PROBATION },
-                events.next(),
-            )
-            .await
-            {
-                Err(_) if self.is_watching => bail!("the server does not answer"),
-                Err(_) => None,
-                Ok(Some(Ok(event))) => Some(event),
-                Ok(ended) => {
-                    // The connection has worked up to now.
-                    if self.is_watching {
-                        self.heard = Some(SystemTime::now());
+            let event =
+                match timeout(if is_accepted { SILENCE_MAX } else { PROBATION }, events.next())
+                    .await
+                {
+                    Err(_) if is_accepted => bail!("the server does not answer"),
+                    Err(_) => None,
+                    Ok(Some(Ok(event))) => Some(event),
+                    Ok(None) if !is_accepted => bail!("the server ends the watch at once"),
+                    Ok(ended) => {
+                        // The connection has worked up to now.
+                        if is_accepted {
+                            self.heard = Some(SystemTime::now());
+                        }
+                        return Ok(ended.transpose().map(drop)?);
                     }
-                    return Ok(ended.transpose().map(drop)?);
-                }
-            };
+                };
             self.follow(event)?;
+            is_accepted = true;
         }
     }
 
@@ -197,6 +204,9 @@ impl Follower {
     }
 }
 
-async fn in_time<T>(request: impl Future<Output = kube::Result<T>>) -> anyhow::Result<T> {
-    Ok(timeout(SILENCE_MAX, request).await.map_err(|_| anyhow!("the server does not answer"))??)
+async fn within<T>(
+    limit: Duration,
+    request: impl Future<Output = kube::Result<T>>,
+) -> anyhow::Result<T> {
+    Ok(timeout(limit, request).await.map_err(|_| anyhow!("the server does not answer"))??)
 }

@@ -1,17 +1,19 @@
 //! Follows the objects of a Kubernetes cluster. It only lists and watches. This crate is unstable.
 //!
 //! - This file finds the cluster as `kubectl` does, and runs the watches on a thread of their own.
+//! - `login`: kubeconfigs and credentials.
 //! - `follow`: the list and the watch of one kind, and how they recover.
 
 mod follow;
+mod login;
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::SystemTime;
 
 use anyhow::Context;
-use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::{Client, Config};
+use kube::Config;
+use kube::config::KubeConfigOptions;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
@@ -86,7 +88,7 @@ impl Cluster {
     pub fn find(path: Option<&Path>, context: Option<&str>) -> anyhow::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let is_set = |name| std::env::var_os(name).is_some();
-        let (context, config) = match path.map_or_else(Kubeconfig::read, Kubeconfig::read_from) {
+        let (context, config) = match login::read_kubeconfig(path) {
             Err(_)
                 if path.is_none()
                     && context.is_none()
@@ -96,11 +98,17 @@ impl Cluster {
                 ("in-cluster".to_owned(), Config::incluster()?)
             }
             file => {
-                let file = file.map_err(|error| anyhow::anyhow!("{error}"))?;
+                let file = file?;
                 let context = context
                     .map(str::to_owned)
                     .or_else(|| file.current_context.clone())
                     .context("the kubeconfig has no current context: add --context")?;
+                let names = Vec::from_iter(file.contexts.iter().map(|known| known.name.as_str()));
+                anyhow::ensure!(
+                    names.contains(&context.as_str()),
+                    "the kubeconfig has no context `{context}`, only: {}",
+                    names.join(", ")
+                );
                 let options = KubeConfigOptions {
                     context: Some(context.clone()),
                     ..KubeConfigOptions::default()
@@ -108,7 +116,7 @@ impl Cluster {
                 (context, runtime.block_on(Config::from_custom_kubeconfig(file, &options))?)
             }
         };
-        Ok(Self { context, server: config.cluster_url.to_string(), config, runtime })
+        Ok(Self { context, server: login::server(&config), config, runtime })
     }
 
     /// Logs in, and follows some resources in all namespaces until the receiver is dropped.
@@ -116,12 +124,8 @@ impl Cluster {
     /// # Errors
     /// If the credentials cannot be loaded.
     pub fn watch(self, resources: &[Resource]) -> anyhow::Result<Receiver<Update>> {
-        let Self { mut config, runtime, .. } = self;
-        // A retry inside the client would be a gap that nobody hears of.
-        config.default_retry = false;
-        let client = runtime
-            .block_on(async { Client::try_from(config.clone()) })
-            .context("cannot log in")?;
+        let Self { config, runtime, .. } = self;
+        let client = runtime.block_on(async { login::log_in(&config) })?;
         let (sender, receiver) = sync_channel(BACKLOG_MAX);
         let follower = |(position, &resource)| {
             Follower::new(resource, position, config.clone(), client.clone(), sender.clone())

@@ -54,10 +54,18 @@ struct Recorder<'a> {
     began: Option<Instant>,
     change_count: u64,
     gap_count: u64,
+    has_warned_of_numbers: bool,
+}
+
+/// Logs in, and begins to watch all kinds that a recording has.
+pub(crate) fn watch(cluster: Cluster) -> anyhow::Result<Receiver<Update>> {
+    cluster.watch(
+        &RECORDED_KINDS.map(|kind| Resource { api_version: kind.api_version, plural: kind.plural }),
+    )
 }
 
 /// Records until the time is over or the recording is stopped. Returns a summary for the user.
-pub(crate) fn record(cluster: Cluster, options: &Options<'_>) -> anyhow::Result<String> {
+pub(crate) fn record(updates: &Receiver<Update>, options: &Options<'_>) -> anyhow::Result<String> {
     let mut recorder = Recorder {
         options,
         file: RecordingFile::create(options.out)?,
@@ -66,10 +74,9 @@ pub(crate) fn record(cluster: Cluster, options: &Options<'_>) -> anyhow::Result<
         began: None,
         change_count: 0,
         gap_count: 0,
+        has_warned_of_numbers: false,
     };
-    let resources =
-        RECORDED_KINDS.map(|kind| Resource { api_version: kind.api_version, plural: kind.plural });
-    let result = cluster.watch(&resources).and_then(|updates| recorder.run(&updates));
+    let result = recorder.run(updates);
     let Some(began) = recorder.began else {
         // The file has no history yet, and would be in the way of the next attempt.
         std::fs::remove_file(options.out)?;
@@ -77,6 +84,14 @@ pub(crate) fn record(cluster: Cluster, options: &Options<'_>) -> anyhow::Result<
         bail!("stopped before the cluster was listed, so there is no recording");
     };
     result.and(recorder.file.finish())?;
+    if !recorder.behind.is_empty() {
+        let kinds =
+            Vec::from_iter(recorder.behind.iter().map(|&resource| RECORDED_KINDS[resource].plural));
+        (options.tell)(&format!(
+            "the recording ends in a gap, without a watch of {}",
+            kinds.join(", ")
+        ));
+    }
     Ok(format!(
         "recorded {} in {} s, with {}: {}",
         terminal::counted(recorder.change_count, "change"),
@@ -184,6 +199,15 @@ impl Recorder<'_> {
         let name = Name { namespace, name };
         let text = stored.to_string();
         let hash = xxh3_64(text.as_bytes());
+        if self.options.redaction.salt.is_some()
+            && !self.has_warned_of_numbers
+            && ["\"Gt\"", "\"Lt\""].iter().any(|operator| text.contains(operator))
+        {
+            self.has_warned_of_numbers = true;
+            (self.options.tell)(
+                "an affinity compares numbers, and will not match a hashed label of more than nine digits",
+            );
+        }
 
         let old = self.known[resource].remove(&name);
         let is_unchanged = old.as_ref().is_some_and(|old| old.hash == hash);
