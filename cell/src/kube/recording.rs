@@ -3,6 +3,7 @@
 //! A node has one row of the cell for each of its *states*: its labels, taints, cordon and size. At most one of these rows is
 //! present at a time. A *daemon* is a task of a job that is tied to machines. It starts on its row `only_on` without a scheduler.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -30,8 +31,10 @@ pub struct RecordedNode {
     pub is_deleted: bool,
     /// From when on the node is drained in this state.
     pub drained_from_us: Option<u64>,
-    /// Since when the node has had a `NoExecute` taint, if this state has one.
-    pub tainted_since_us: Option<u64>,
+    /// Whether an autoscaler has closed the node, so that its drain spares protected pods.
+    pub is_closed_by_autoscaler: bool,
+    /// For the key of each `NoExecute` taint of this state, since when the node has had the taint.
+    pub tainted_since_us: BTreeMap<String, u64>,
     /// Whether an annotation forbids autoscalers to remove the node.
     pub is_protected: bool,
     /// A number that the nodes for rent of one pool, zone and type share.

@@ -53,7 +53,8 @@ pub(super) fn headline(load: &LoadResults, recorded: Option<&Report>) -> String 
         load.rows.iter().filter(needs_fewer).partition(runs_pods);
 
     let mut sentences = Vec::new();
-    if let Some(best) = better.iter().min_by(|a, b| value(a, key).total_cmp(&value(b, key))) {
+    let best = better.iter().copied().min_by(|a, b| value(a, key).total_cmp(&value(b, key)));
+    if let Some(best) = best {
         sentences.push(format!(
             "{} needs the fewest nodes: {} on average, against {} under {}.",
             best.policy,
@@ -81,11 +82,18 @@ pub(super) fn headline(load: &LoadResults, recorded: Option<&Report>) -> String 
         ));
     }
     sentences.extend(listed("Fewer nodes, but more waiting pods", slower.into_iter()));
-    sentences.extend(
-        recorded
-            .filter(|row| row.metrics.value(key).is_some())
-            .map(|row| format!("The recorded schedule has {}.", nodes(row))),
-    );
+    if let Some(recorded) = recorded.filter(|row| row.metrics.value(key).is_some()) {
+        sentences.push(format!(
+            "The real cluster, with its own load and nodes, had {}.",
+            nodes(recorded)
+        ));
+        let named = best.unwrap_or(first);
+        let shares = [named, recorded].map(|row| value(row, "cpu_waiting"));
+        if (shares[0] - shares[1]).abs() > WAITING_EXCESS_MAX {
+            let [replayed, real] = shares.map(|share| amount(share, Unit::Share));
+            sentences.push(format!("But {replayed} of the CPU demand waits under {}, against {real} in the real cluster.", named.policy));
+        }
+    }
     if !rents(first) {
         sentences.push(
             "These are the nodes in use; --autoscaler shows how many could be returned.".to_owned(),

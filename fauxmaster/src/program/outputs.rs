@@ -191,6 +191,14 @@ impl<'a> Outputs<'a> {
                         &anyhow::anyhow!("warning: an export has no usage"),
                     );
                 }
+                if history.cell.kube_recording().is_some() {
+                    super::complain(
+                        super::NAME,
+                        &anyhow::anyhow!(
+                            "warning: an export lacks the rules of Kubernetes' pods and nodes"
+                        ),
+                    );
+                }
                 let made =
                     ReplayExport::create(folder, history, &super::export_options(*hash_names));
                 let export = self.export.insert(made.with_context(in_folder(Some(folder)))?);

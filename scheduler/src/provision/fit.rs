@@ -111,6 +111,11 @@ impl<'a> Fit<'a> {
         self.snapshot.cell.machine(self.snapshot.slot(row).machine)
     }
 
+    /// Whether a planned task can make a machine feasible for another, through affinity or spread.
+    pub(super) fn has_pod_rules(&self) -> bool {
+        self.snapshot.cluster.is_some()
+    }
+
     /// Iterates over the rows of a job's running tasks.
     fn running_rows(&self, job: JobId) -> impl Iterator<Item = usize> {
         let positions = (0..).take(self.snapshot.cell.job(job).tasks.len());

@@ -180,6 +180,16 @@ impl<'a> Trial<'a> {
 
     /// Plans tasks on the present machines, the largest first, and returns those that fit nowhere.
     fn place_on_bins(&mut self, mut tasks: Vec<Pending>) -> Vec<Pending> {
+        loop {
+            let count = tasks.len();
+            tasks = self.place_in_one_pass(tasks);
+            if tasks.len() == count || !self.fit.has_pod_rules() {
+                return tasks;
+            }
+        }
+    }
+
+    fn place_in_one_pass(&mut self, mut tasks: Vec<Pending>) -> Vec<Pending> {
         let mut left_over = Vec::new();
         tasks.sort_by_key(|task| task.need.rank());
         for equal_tasks in tasks.chunk_by(|a, b| a.need == b.need) {

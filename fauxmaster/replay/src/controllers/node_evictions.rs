@@ -63,7 +63,7 @@ pub(super) fn make(kernel: &Kernel<'_, '_>, saved: Option<&Saved>) -> Option<Box
 
 fn first_visit_us(node: &RecordedNode, purpose: Purpose) -> Option<u64> {
     match purpose {
-        Purpose::Taints => node.tainted_since_us.and(Some(node.time_us.start)),
+        Purpose::Taints => (!node.tainted_since_us.is_empty()).then_some(node.time_us.start),
         Purpose::Drain => node.drained_from_us,
     }
 }
@@ -100,8 +100,12 @@ fn taint_deadline_us(
         .taints
         .iter()
         .filter(|taint| taint.effect == TaintEffect::NoExecute);
-    let seconds = taints.filter_map(tolerated_seconds).min()?;
-    Some(node_of(kernel, machine).tainted_since_us? + u64::from(seconds) * 1_000_000)
+    let since_us = &node_of(kernel, machine).tainted_since_us;
+    taints
+        .filter_map(|taint| {
+            Some(since_us.get(&taint.key)? + u64::from(tolerated_seconds(taint)?) * 1_000_000)
+        })
+        .min()
 }
 
 impl Controller for NodeEvictions {
@@ -125,7 +129,12 @@ impl Controller for NodeEvictions {
                 Purpose::Taints => {
                     (taint_deadline_us(view, task, visit.machine), EndCause::MachineFailed)
                 }
-                Purpose::Drain => (Some(visit.time_us), EndCause::Drained),
+                Purpose::Drain => {
+                    let spec = view.setup().history.cell.recorded_spec(view.tasks().id(task));
+                    let is_spared =
+                        node.is_closed_by_autoscaler && spec.is_some_and(|spec| spec.keeps_node);
+                    ((!is_spared).then_some(visit.time_us), EndCause::Drained)
+                }
             };
             has_candidates |= due_us.is_some();
             if due_us.is_some_and(|due_us| due_us <= visit.time_us) {

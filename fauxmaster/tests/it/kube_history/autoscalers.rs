@@ -107,3 +107,14 @@ fn a_catalogue_prices_the_recorded_types() {
     };
     assert_eq!(["", "--recorded", "--autoscaler karpenter-style"].map(cost), [6.0, 6.0, 3.0]);
 }
+
+#[test]
+fn a_pod_with_affinity_to_a_waiting_pod_gets_one_node() {
+    let mut script = Script::with_nodes("a1");
+    script.set(0, pod("ReplicaSet/web-0", 3.0, &on("a1")));
+    for name in ["ReplicaSet/app-0", "ReplicaSet/app-1"] {
+        script.set(100, pod(name, 3.0, &affinity("podAffinity", "db", ZONE)));
+    }
+    script.set(100, pod("ReplicaSet/db-0", 3.0, &json!({})));
+    assert_nodes(&script, 3, 4);
+}

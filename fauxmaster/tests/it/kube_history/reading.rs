@@ -220,3 +220,24 @@ fn what_would_lose_the_rules_of_the_cluster_is_refused() {
     is_refused(&["replay", "--trace", &format!("part:2:{trace}")], &["cannot be divided"]);
     is_refused(&["pack", "--trace", &trace, "--at", "peak"], &["--manifests"]);
 }
+
+#[test]
+fn only_the_known_part_of_a_key_stays_readable() {
+    let key = "startup-taint.cluster-autoscaler.kubernetes.io/payroll";
+    let node = json!({"spec": {"taints": [{"key": key}]}});
+    let stored = |salt| Redaction { salt }.stored(&RECORDED_KINDS[0], &node).to_string();
+    assert!(stored(None).contains(key));
+    assert!(stored(Some([7; 32])).contains("-taint.cluster-autoscaler.kubernetes.io/h"));
+    assert!(!stored(Some([7; 32])).contains("payroll"));
+}
+
+#[test]
+fn a_last_gap_is_replayed_as_far_as_pods_were_recorded() {
+    let mut script = Script::with_nodes("a1");
+    script.set(0, pod("Job/work-0", 1.0, &on("a1")));
+    script.0.insert(70, vec![json!({"type": "GAP", "since": "1970-01-01T00:01:00Z"})]);
+    let end_second = |script: &Script| read(script.text().as_bytes()).unwrap().end_us / 1_000_000;
+    assert_eq!(end_second(&script), 60);
+    script.set(500, pod("Job/work-1", 1.0, &on("a1")));
+    assert_eq!(end_second(&script), 500);
+}

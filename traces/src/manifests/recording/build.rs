@@ -6,10 +6,9 @@ use cell::internal::{RecordedSpec, Recording};
 use cell::kube::{Labels, LivePod, LiveSpec, Objects, Selector, Volume};
 use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState, UserId};
 
-use super::NEVER;
 use super::demand::{Demand, End, path};
 use super::log::Log;
-use super::nodes::{self, Rows, SKEW_US};
+use super::nodes::{self, Rows};
 use super::pods::{Owner, Spec};
 use crate::doctor::{Doctor, Examiner};
 use crate::error::TraceError;
@@ -209,7 +208,7 @@ impl<'a> Builder<'a> {
         let stay = &demand.stays[0];
         let mut versions = demand.versions();
         let spec = &log.pods.specs[versions[0].value];
-        let volumes = self.volumes(spec, demand.first_bound_us());
+        let volumes = log.volumes_of(spec, demand.first_bound_us());
         let is_modelled = report_unmodelled(spec, volumes.len(), demand, examiner);
         let first = small(self.lives.len());
         let first_act = small(self.acts.len());
@@ -273,19 +272,6 @@ impl<'a> Builder<'a> {
                 parent_in: None,
             });
         }
-    }
-
-    /// Returns the names of the volumes that a pod's claims had when the pod was bound.
-    fn volumes(&self, spec: &Spec, bound_us: Option<u64>) -> Vec<&'a String> {
-        let log = self.log;
-        let volume_of = |claim: &String| {
-            let all = log.claims.get(&(spec.pod.namespace.clone(), claim.clone()))?;
-            let then = all
-                .iter()
-                .rfind(|volume| volume.time_us <= bound_us.map_or(NEVER, |us| us + SKEW_US));
-            Some(&then.unwrap_or(&all[0]).value).filter(|name| log.volumes.contains_key(*name))
-        };
-        spec.claims.iter().filter_map(volume_of).collect()
     }
 
     fn add_spec(&mut self, spec: &Spec, volumes: &[&String], selector: Option<&Selector>) -> usize {

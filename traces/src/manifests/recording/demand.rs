@@ -15,6 +15,12 @@ use crate::history::{Act, DecisionKind};
 /// The longest time from the end of a victim to its replacement. A Job backs off for up to ten minutes.
 const REPLACEMENT_US_MAX: u64 = 660 * SECOND_US;
 
+/// A deleted pod that is still there so long after its grace period is stuck, and no longer demand. Our choice.
+const OVERDUE_US: u64 = 60 * SECOND_US;
+
+/// The longest time for which the room of a daemon is held for its successor. Our choice.
+const HANDOVER_US_MAX: u64 = 60 * SECOND_US;
+
 /// The part of a pod's life from the beginning of the recording on.
 pub(super) struct Stay<'a> {
     pub pod: &'a PodLog,
@@ -35,8 +41,18 @@ impl<'a> Stay<'a> {
             );
             return None;
         };
+        if pod.node.as_ref().is_some_and(|node| rows.virtual_names.contains(&node.value)) {
+            remark(
+                FindingKind::MissingNode,
+                "pods on a virtual node, which are left out with their nodes",
+            );
+            return None;
+        }
         let arrived_us = first.time_us.max(log.begin_us);
-        let ended_us = pod.ended_us.unwrap_or(NEVER);
+        let deletion = pod.fate.filter(|fate| fate.value == Fate::Deleted).zip(pod.grace_end);
+        let overdue_us = deletion
+            .map_or(NEVER, |(fate, grace_end)| log.clock(grace_end).max(fate.time_us) + OVERDUE_US);
+        let ended_us = pod.ended_us.unwrap_or(NEVER).min(overdue_us);
         if ended_us <= arrived_us {
             if arrived_us > log.begin_us {
                 remark(
@@ -91,6 +107,10 @@ impl<'a> Stay<'a> {
         self.ended_us.min(self.seat.map_or(NEVER, |seat| seat.until_us))
     }
 
+    fn held_us(&self) -> u64 {
+        self.bound_us.map_or(0, |bound_us| self.left_us().saturating_sub(bound_us))
+    }
+
     fn is_victim(&self) -> bool {
         self.fate.is_some_and(Fate::is_victim)
     }
@@ -143,7 +163,10 @@ impl<'a> Demand<'a> {
                 pod.seen_us <= victim.ended_us.saturating_add(REPLACEMENT_US_MAX)
                     && victim.is_like(pod, log)
             });
-            let position = replaced.map_or(all.len(), |replaced| of_owner.remove(replaced).value);
+            let position = replaced
+                .map(|replaced| of_owner.remove(replaced).value)
+                .filter(|&position| all[position].is_repeated_by(&stay, log))
+                .unwrap_or(all.len());
             if let Some(Since { time_us, .. }) = pod.fate.filter(|_| stay.is_victim()) {
                 of_owner.insert(
                     of_owner.partition_point(|victim| victim.time_us <= time_us),
@@ -156,6 +179,7 @@ impl<'a> Demand<'a> {
             }
         }
 
+        Self::hand_over_daemons(&mut all, log);
         for victim in
             all.iter().map(Self::last).filter(|stay| stay.is_victim() && stay.ended_us < NEVER)
         {
@@ -163,6 +187,35 @@ impl<'a> Demand<'a> {
             examiner.remark(FindingKind::PartOfRun, note, &victim.pod.place, || path(victim.pod));
         }
         all
+    }
+
+    /// Whether a replacement starts the same work over. It does not if it has other volumes, or if it ends sooner than its victim
+    /// was stopped, as after a checkpoint.
+    fn is_repeated_by(&self, new: &Stay<'_>, log: &Log) -> bool {
+        let spec = &log.pods.specs[new.pod.specs[0].value];
+        let ends_sooner = matches!(new.fate, Some(Fate::Ended(_)))
+            && !new.pod.owner.is_replicated()
+            && self.stays.iter().any(|stay| stay.held_us() >= new.held_us());
+        !ends_sooner
+            && log.volumes_of(spec, self.first_bound_us()) == log.volumes_of(spec, new.bound_us)
+    }
+
+    /// Lets each daemon last until its successor comes. Otherwise a waiting pod would take the room, and the node be overfilled.
+    fn hand_over_daemons(all: &mut [Self], log: &Log) {
+        let mut next_arrivals_us = BTreeMap::new();
+        for stay in all.iter_mut().rev().map(|demand| &mut demand.stays[0]) {
+            let pod = stay.pod;
+            if log.pods.specs[pod.specs[0].value].is_daemon
+                && let Some(node) = &pod.node
+                && let Some(next_us) =
+                    next_arrivals_us.insert((&pod.owner, &node.value), stay.arrived_us)
+                && next_us
+                    .checked_sub(stay.ended_us)
+                    .is_some_and(|gap_us| gap_us <= HANDOVER_US_MAX)
+            {
+                stay.ended_us = next_us;
+            }
+        }
     }
 
     fn last(&self) -> &Stay<'a> {

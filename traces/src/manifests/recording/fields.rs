@@ -5,6 +5,8 @@ use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
 use self::Rule::{Annotations, Fields, Keep, Key, Labels, Name, NameUnless, Only, ValueOfKey};
+use super::log::IGNORED_TAINTS;
+use super::nodes::CLOSING_TAINTS;
 use crate::manifests::assemble::NAMESPACE_NAME;
 use crate::manifests::eviction::{NODE_PROTECTIONS, POD_PROTECTIONS, SAFE_TO_EVICT};
 use crate::manifests::gpu_share;
@@ -295,9 +297,21 @@ impl Redaction {
         let is_known = has_public_values(key)
             || [HOSTNAME, NODE_NAME_FIELD, NAMESPACE_NAME, "type"].contains(&key)
             || POOL_LABELS.contains(&key)
-            || role.is_some_and(|role| role == "etcd" || CONTROL_PLANE.contains(&role))
-            || PASSING_TAINTS.iter().any(|part| key.contains(part));
-        if is_known { key.to_owned() } else { self.name(key) }
+            || role.is_some_and(|role| role == "etcd" || CONTROL_PLANE.contains(&role));
+        if is_known {
+            return key.to_owned();
+        }
+        // The model recognises some taints by a part of their keys. The rest may be the user's own text.
+        let with_hashed_rest = |part: &&str| {
+            let (before, after) = key.split_once(part)?;
+            Some(format!("{}{part}{}", self.name(before), self.name(after)))
+        };
+        CLOSING_TAINTS
+            .iter()
+            .chain(&IGNORED_TAINTS)
+            .chain(&PASSING_TAINTS)
+            .find_map(with_hashed_rest)
+            .unwrap_or_else(|| self.name(key))
     }
 
     fn value(&self, key: &str, value: &str) -> String {

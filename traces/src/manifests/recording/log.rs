@@ -7,7 +7,8 @@ use cell::kube::{DisruptionBudget, Labels, Node, Volume};
 use jiff::Timestamp;
 
 use super::lines::{Line, LineType, RECORDING_VERSION};
-use super::pods::Pods;
+use super::nodes::SKEW_US;
+use super::pods::{Pods, Spec};
 use super::{NEVER, SECOND_US};
 use crate::doctor::Examiner;
 use crate::error::TraceError;
@@ -24,7 +25,7 @@ use crate::manifests::tree::{Spot, Tree};
 const LENGTH_US_MAX: u64 = 3653 * 86_400 * SECOND_US;
 
 /// Taints that repeat the cordon, or that only reflect how full the recorded scheduler had made the node.
-const IGNORED_TAINTS: [&str; 2] =
+pub(super) const IGNORED_TAINTS: [&str; 2] =
     ["node.kubernetes.io/unschedulable", "DeletionCandidateOfClusterAutoscaler"];
 
 /// A value from a time on.
@@ -59,6 +60,8 @@ pub(super) struct Log {
     pub awaits_end: bool,
     has_marks: bool,
     gap: Option<Since<Place>>,
+    /// The time of the last line about a pod.
+    last_pod_us: u64,
 
     pub pods: Pods,
     pub nodes: Vec<NodeLog>,
@@ -146,8 +149,20 @@ impl Log {
     }
 
     /// Returns a time on the recording's clock; 0 for any time before the first line.
-    fn clock(&self, time: Timestamp) -> u64 {
+    pub(super) fn clock(&self, time: Timestamp) -> u64 {
         u64::try_from(time.as_microsecond() - self.origin_us.unwrap_or(0)).unwrap_or(0)
+    }
+
+    /// Returns the names of the volumes that a pod's claims had when the pod was bound.
+    pub(super) fn volumes_of(&self, spec: &Spec, bound_us: Option<u64>) -> Vec<&String> {
+        let volume_of = |claim: &String| {
+            let all = self.claims.get(&(spec.pod.namespace.clone(), claim.clone()))?;
+            let then = all
+                .iter()
+                .rfind(|volume| volume.time_us <= bound_us.map_or(NEVER, |us| us + SKEW_US));
+            Some(&then.unwrap_or(&all[0]).value).filter(|name| self.volumes.contains_key(*name))
+        };
+        spec.claims.iter().filter_map(volume_of).collect()
     }
 
     fn end_gap(&mut self, examiner: &mut Examiner) {
@@ -160,11 +175,13 @@ impl Log {
 
     pub(super) fn finish(&mut self, examiner: &mut Examiner) -> Result<(), &'static str> {
         if let Some(gap) = self.gap.take() {
-            self.now_us = gap.time_us.max(self.begin_us);
+            // The watch of pods may have gone on while that of another kind had failed.
+            self.now_us = gap.time_us.max(self.begin_us).max(self.last_pod_us);
             examiner.tell(
                 &gap.value.file,
                 format!(
-                    "the recording ends in a gap, so all after {} s is left out",
+                    "the recording ends in a gap from {} s on, and is replayed up to {} s",
+                    gap.time_us / SECOND_US,
                     self.now_us / SECOND_US
                 ),
             );
@@ -206,6 +223,7 @@ impl Log {
 
         let reading = Reading::new(identity, api_version, spot, place.clone());
         let followed = if reading.identity.kind == Kind::Pod {
+            self.last_pod_us = self.now_us;
             self.pods.follow(&reading, change == LineType::Deleted, self.now_us)
         } else if change == LineType::Deleted {
             self.delete(&reading.identity);

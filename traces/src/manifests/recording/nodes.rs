@@ -11,10 +11,12 @@ use super::log::{Log, NodeLog};
 use super::pods::Fate;
 use super::{NEVER, SECOND_US};
 use crate::history::{Outside, What};
+use crate::manifests::offered::kept::is_virtual;
 use crate::manifests::offered::pools::keys_read_by;
 
 /// The beginnings of the taints with which autoscalers close a node before they drain it.
-const CLOSING_TAINTS: [&str; 2] = ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupt"];
+pub(super) const CLOSING_TAINTS: [&str; 2] =
+    ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupt"];
 
 /// A closed node that had no pod to evict is drained for at most this long before its deletion. Our choice.
 const DRAIN_US: u64 = 60 * SECOND_US;
@@ -26,6 +28,8 @@ pub(super) const SKEW_US: u64 = 5 * SECOND_US;
 pub(super) struct Rows {
     pub nodes: Vec<Node>,
     pub recorded: Vec<RecordedNode>,
+    /// The names of virtual nodes, which get no rows.
+    pub virtual_names: BTreeSet<String>,
     /// For each name, the rows of each node that has had the name.
     by_name: BTreeMap<String, Vec<Range<usize>>>,
 }
@@ -54,9 +58,13 @@ impl Rows {
         let keys = keys_that_matter(log);
         let mut rows = Self::default();
         for node in &log.nodes {
+            let name = &node.states[0].value.name;
+            if node.states.iter().any(|state| is_virtual(&state.value)) {
+                rows.virtual_names.insert(name.clone());
+                continue;
+            }
             let own = rows.add(node, log.begin_us, &keys);
             if !own.is_empty() {
-                let name = &node.states[0].value.name;
                 rows.mark_drains(
                     own.clone(),
                     evictions_us.get(name.as_str()).unwrap_or(&BTreeSet::new()),
@@ -76,7 +84,7 @@ impl Rows {
             .skip(1)
             .map(|state| state.time_us)
             .chain([log.deleted_us.unwrap_or(NEVER)]);
-        let mut tainted_since_us = None;
+        let mut tainted_since_us = BTreeMap::new();
         for (state, end_us) in log.states.iter().zip(ends_us) {
             let mut time_us = state.time_us.max(begin_us)..end_us;
             if time_us.is_empty() {
@@ -89,14 +97,19 @@ impl Rows {
                 self.nodes.pop();
                 time_us.start = self.recorded.pop().expect("each row has both").time_us.start;
             }
-            let evicts =
-                state.value.taints.iter().any(|taint| taint.effect == TaintEffect::NoExecute);
-            tainted_since_us = evicts.then(|| tainted_since_us.unwrap_or(time_us.start));
+            let evicting =
+                state.value.taints.iter().filter(|taint| taint.effect == TaintEffect::NoExecute);
+            tainted_since_us = evicting
+                .map(|taint| {
+                    (taint.key.clone(), *tainted_since_us.get(&taint.key).unwrap_or(&time_us.start))
+                })
+                .collect();
             self.nodes.push(state.value.clone());
             self.recorded.push(RecordedNode {
                 time_us,
                 is_deleted: log.deleted_us == Some(end_us),
-                tainted_since_us,
+                is_closed_by_autoscaler: is_closed_by_autoscaler(&state.value),
+                tainted_since_us: tainted_since_us.clone(),
                 is_protected: log.is_protected,
                 ..RecordedNode::default()
             });
@@ -183,11 +196,11 @@ pub(super) fn absent(recorded: &[RecordedNode], time_us: u64) -> Vec<MachineId> 
 }
 
 fn is_closed(node: &Node) -> bool {
-    node.unschedulable
-        || node
-            .taints
-            .iter()
-            .any(|taint| CLOSING_TAINTS.iter().any(|start| taint.key.starts_with(start)))
+    node.unschedulable || is_closed_by_autoscaler(node)
+}
+
+fn is_closed_by_autoscaler(node: &Node) -> bool {
+    node.taints.iter().any(|taint| CLOSING_TAINTS.iter().any(|start| taint.key.starts_with(start)))
 }
 
 /// Whether two states differ only in labels that no pod reads. Some agents write a label every minute.

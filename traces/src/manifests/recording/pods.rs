@@ -97,6 +97,8 @@ pub(super) struct PodLog {
     disruption: Option<Fate>,
     /// From this time on, a controller may replace the pod.
     pub fate: Option<Since<Fate>>,
+    /// `deletionTimestamp`, which is the end of the grace period.
+    pub grace_end: Option<jiff::Timestamp>,
     /// When the pod's room became free.
     pub ended_us: Option<u64>,
 }
@@ -129,7 +131,10 @@ impl PodLog {
         if let Some(node) = text_at(spot, "spec.nodeName")? {
             self.node.get_or_insert_with(|| Since { time_us: now_us, value: node.to_owned() });
         }
-        if text_at(spot, "metadata.deletionTimestamp")?.is_some() {
+        if let Some(text) = text_at(spot, "metadata.deletionTimestamp")? {
+            self.grace_end = Some(
+                text.parse().map_err(|_| Fault::of("metadata.deletionTimestamp", "not a time"))?,
+            );
             self.release(now_us, Fate::Deleted);
             if self.node.is_none() {
                 self.end(now_us, Fate::Deleted);
@@ -198,6 +203,7 @@ impl Pods {
                 start: start.and_then(|text| text.parse().ok()).map(jiff::Timestamp::as_second),
                 disruption: None,
                 fate: None,
+                grace_end: None,
                 ended_us: None,
             });
             self.all.len() - 1

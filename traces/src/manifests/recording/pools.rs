@@ -16,7 +16,7 @@ use crate::catalogue::Catalogue;
 use crate::doctor::Examiner;
 use crate::history::{History, What};
 use crate::manifests::node::machine;
-use crate::manifests::offered::kept::{is_control_plane, is_virtual, may_run_with_volumes};
+use crate::manifests::offered::kept::{is_control_plane, may_run_with_volumes};
 use crate::manifests::offered::keys_of_workload;
 use crate::manifests::offered::pools::{as_model, groups, is_spot, shared_labels, type_of};
 
@@ -194,23 +194,42 @@ impl Pools<'_> {
             ..self.recording.nodes[member.rows.end - 1].time_us.end
     }
 
+    /// Whether a state has a taint with which its node joined, and which the node loses later.
+    fn is_starting(&self, row: usize, rows: &Range<usize>) -> bool {
+        let taints = |row: usize| &self.kube.nodes[row].taints;
+        self.recording.nodes[rows.start].time_us.start > self.history.begin_us
+            && taints(row).iter().any(|taint| {
+                taints(rows.start).contains(taint) && !taints(rows.end - 1).contains(taint)
+            })
+    }
+
     fn member(&self, rows: &Range<usize>, daemons: &[Daemon]) -> Option<Member> {
         let is_healthy_worker = |&row: &usize| {
             let node = &self.kube.nodes[row];
             let is_healthy = node.pods > 0
                 && !node.unschedulable
                 && as_model(node).taints.len() == node.taints.len();
-            is_healthy && self.length_us(row) > 0 && !is_control_plane(node) && !is_virtual(node)
+            is_healthy && self.length_us(row) > 0 && !is_control_plane(node)
         };
-        let usual_row =
-            rows.clone().filter(is_healthy_worker).max_by_key(|&row| self.length_us(row))?;
-        let middle_us = self.replayed_us(usual_row).start + self.length_us(usual_row) / 2;
+        let usual_row = rows
+            .clone()
+            .filter(is_healthy_worker)
+            .max_by_key(|&row| (!self.is_starting(row, rows), self.length_us(row)))?;
+
+        // During a rollout, a daemon is missing or doubled. So the longest time without a change counts.
+        let Range { start, end } = self.replayed_us(usual_row);
+        let changes_us =
+            daemons.iter().flat_map(|daemon| [daemon.time_us.start, daemon.time_us.end]);
+        let mut changes_us =
+            Vec::from_iter(changes_us.chain([start, end]).map(|us| us.clamp(start, end)));
+        changes_us.sort_unstable();
+        let calm_us = changes_us.windows(2).max_by_key(|pair| pair[1] - pair[0])?[0];
         Some(Member {
             rows: rows.clone(),
             usual_row,
             daemons: daemons
                 .iter()
-                .filter(|daemon| daemon.time_us.contains(&middle_us))
+                .filter(|daemon| daemon.time_us.contains(&calm_us))
                 .cloned()
                 .collect(),
         })
@@ -343,7 +362,7 @@ impl Catalogue {
             // A node may get its label a moment after it has joined.
             let name = type_of(node).or(type_by_name.get(&node.name).copied());
             let Some(listed) = name.and_then(|name| self.find(name)) else {
-                if is_virtual(node) || is_control_plane(node) {
+                if is_control_plane(node) {
                     continue;
                 }
                 return Err(format!(
