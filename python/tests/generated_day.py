@@ -1,4 +1,4 @@
-"""A synthetic day of a cluster with 1,000 nodes and 100,000 pods, for the figures in docs/measurements.md.
+"""A synthetic day of a cluster with 1,000 nodes and 100,000 pods, to measure speed and memory.
 
 `python generated_day.py FILE` writes the recording. `python generated_day.py FILE FAUXMASTER` instead streams
 the same events to that program's recorder from a mock API server, and prints the recorder's memory.

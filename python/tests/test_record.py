@@ -11,6 +11,8 @@ from control_plane import ControlPlane
 from support import ROOT, command, program, running
 from test_drain import node, workload
 
+import fauxmaster as fm
+
 SECRET = "hunter2"
 EXAMPLE = ROOT / "examples/kube-history/shop.jsonl.gz"
 
@@ -109,6 +111,7 @@ def test_the_example_works_in_comparisons_studies_and_benchmarks(tmp_path):
     command(f"experiments replay --trace {EXAMPLE} --policies {policies} --out {tmp_path}/replay")
     results = json.loads((tmp_path / "replay/results.json").read_text())
     assert results["loads"][0]["verdict"].startswith("kube-1.34-most-allocated needs the fewest nodes")
+    assert "The real cluster" in results["loads"][0]["verdict"]
     real, modelled = (
         row["metrics"]["nodes_in_use"]["value"] for row in (results["recorded"], results["rows"][0])
     )
@@ -131,3 +134,17 @@ def test_the_example_works_in_comparisons_studies_and_benchmarks(tmp_path):
     study["vary"] = {"autoscaler": ["karpenter-style", "cluster-autoscaler-style"]}
     (tmp_path / "study.yaml").write_text(json.dumps(study))
     assert "Nodes" in command(f"experiments run {tmp_path}/study.yaml --out {tmp_path}/study").stdout
+
+
+def test_a_score_in_python_places_the_recorded_pods():
+    def packs(task, machines):
+        return -machines.left_cpu_share
+
+    def spreads(task, machines):
+        return machines.left_cpu_share
+
+    def nodes_in_use(score):
+        rows = fm.replay(f"kube-history:{EXAMPLE}", score).metrics.to_pylist()
+        return next(row["value"] for row in rows if row["metric"] == "nodes_in_use")
+
+    assert nodes_in_use(packs) < nodes_in_use(spreads) - 2

@@ -19,7 +19,10 @@ class Handler(BaseHTTPRequestHandler):
         if is_pods and server.is_broken.is_set() and server.fault == "stalls":
             server.is_over.wait()
             return
-        self.send_response(200 if self.headers["Authorization"] == f"Bearer {SECRET}" else 401)
+        if self.headers["Authorization"] != f"Bearer {SECRET}":
+            self.send_error(401)
+            return
+        self.send_response(200)
         self.end_headers()
         if is_watch:
             (server.is_broken if is_pods else server.is_over).wait()

@@ -79,6 +79,10 @@ pub(crate) fn cause(error: &anyhow::Error, config: &Config) -> String {
         (Some(AuthError::ReadTokenFile(_, path)), _) => {
             format!("cannot read `{}`: {root}", path.display())
         }
+        // A gateway may answer with JSON that has no code.
+        (_, Some(kube::Error::Api(status))) if status.code == 0 => {
+            format!("the request was refused. {}", status.message)
+        }
         (_, Some(kube::Error::Api(status))) => format!("{} (HTTP {})", status.message, status.code),
         (_, Some(kube::Error::SerdeError(_))) => {
             "the answer is not that of a Kubernetes API server".to_owned()
