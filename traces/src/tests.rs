@@ -67,9 +67,10 @@ fn the_examples_load_without_a_finding() {
     for entry in std::fs::read_dir(examples).unwrap() {
         let path = entry.unwrap().path();
         // The tests of `manifests` read that example, which has findings. The others are not
-        // traces, and neither is a policy of one's own, which is a crate.
+        // cells, and neither is a policy of one's own, which is a crate.
         let others = [
             "manifests",
+            "kube-history",
             "kube-scheduler",
             "cell-file",
             "master",

@@ -82,7 +82,9 @@ fn every_example_is_tested() {
         .map(|entry| entry.file_name().into_string().unwrap())
         .collect();
     // These are for studies, live runs and the manual, which the Python package tests.
-    names.retain(|it| !["cost", "fidelity", "manual", "speeds"].contains(&it.as_str()));
+    names.retain(|it| {
+        !["cost", "fidelity", "kube-history", "manual", "speeds"].contains(&it.as_str())
+    });
     names.sort();
     let tested = [
         "alloc-sets",

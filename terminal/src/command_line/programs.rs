@@ -10,7 +10,7 @@ struct Program {
 const PROGRAMS: [Program; 6] = [
     Program {
         name: "fauxmaster",
-        commands: "pack compact why fits removable load replay describe policies kube-check kube-decisions",
+        commands: "pack compact why fits removable load replay describe policies kube kube-check kube-decisions",
     },
     Program {
         name: "experiments",

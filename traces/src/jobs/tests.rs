@@ -151,7 +151,9 @@ fn a_window_has_the_rest_of_what_ran_before_it() {
 fn a_path_is_recognised_or_the_candidates_are_named() {
     let error = |text| history_of("DIR/x", &[("x", text)], STRICT).unwrap_err();
     assert!(
-        error("a,b\n1,2\n").contains("name one of `swf:FILE`, `jobs:[MACHINES,]JOBS`, `sacct:")
+        error("a,b\n1,2\n").contains(
+            "name one of `kube-history:FILE`, `swf:FILE`, `jobs:[MACHINES,]JOBS`, `sacct:"
+        )
     );
     assert!(
         error("vmid,at,lt,vc,gpu_num,submit_time\n")
