@@ -27,6 +27,7 @@
 //! - `hooks`: functions from outside as stages.
 //! - `policy`: the registry, which gives each name its stages.
 //! - `session`: drives the stages while a cell changes.
+//! - `advisor`: asks the stages about single pods, for an extender of a real kube-scheduler.
 //! - [`why`]: explanations for pending tasks.
 //! - [`own`]: what a policy from outside of this workspace is made of.
 
@@ -37,6 +38,7 @@ pub mod queue;
 pub mod score;
 pub mod why;
 
+mod advisor;
 mod dispatch;
 mod draft;
 mod hooks;
@@ -68,6 +70,7 @@ pub use state::snapshot::{Gpus, Placement, Slot, Snapshot};
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::advisor::Advisor;
     pub use crate::dispatch::{
         Arrival, DecisionTime, Dispatched, JobClass, SavedDispatch, SavedSerial, SavedShared,
         Schedulers, Undecided, Work,
@@ -77,13 +80,13 @@ pub mod internal {
         CountRule, JobKey, JobKind, JobUse, LimitRule, Rules, Size, TaskUse,
     };
     pub use crate::migration::{Clearing, MoveLimits};
-    pub use crate::policy::{Abilities, Additions, System};
+    pub use crate::policy::{Abilities, Additions, System, Uncarried};
     pub use crate::provision::{
         Binding, Decision, Fleet, Lease, MACHINE_LIFETIME_US, MachineType, Market, Outlook,
         Proposal, ReturnCause, Situation, WaitingTask,
     };
     pub use crate::session::{Improve, Saved, SavedSearch};
-    pub use crate::stage::{Renamed, TaskNumber};
+    pub use crate::stage::{Advice, Renamed, ScoredRow, TaskNumber};
     pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};
     pub use crate::state::services::{HISTORY_HOURS, HOUR_S, Services, UsageHistory, Used};
 }

@@ -46,19 +46,26 @@ pub(super) struct Attempt<'a> {
     pub task: TaskId,
 }
 
-impl Extender for Attempt<'_> {
-    fn scores(&self) -> bool {
-        self.stages.judge.is_some()
-    }
+pub(super) struct ScoredNode {
+    pub node: NodeIndex,
+    pub score: f64,
+}
 
-    fn choose(
+impl Attempt<'_> {
+    /// Returns the custom score of each node, or else the total of the plugins' scores.
+    pub(super) fn scored(
         &mut self,
         cluster: &Cluster,
         mut totals: Vec<(NodeIndex, i64)>,
-        draw: u64,
-    ) -> NodeIndex {
+    ) -> Vec<ScoredNode> {
         let (snapshot, id) = (self.snapshot, self.task);
-        let (judge, machines) = self.stages.judge.as_mut().expect("it scores");
+        let Some((judge, machines)) = self.stages.judge.as_mut().filter(|_| !totals.is_empty())
+        else {
+            return totals
+                .into_iter()
+                .map(|(node, total)| ScoredNode { node, score: total as f64 })
+                .collect();
+        };
         totals.sort_unstable_by_key(|&(node, _)| cluster.source(node));
         let (nodes, base): (Vec<NodeIndex>, Vec<f64>) =
             totals.into_iter().map(|(node, total)| (node, total as f64)).unzip();
@@ -78,10 +85,22 @@ impl Extender for Attempt<'_> {
             judge.score(task, &rows, scene)
         };
         let scored = scores.expect("hooks end a run by a panic").into_iter().zip(nodes);
+        scored.map(|(score, node)| ScoredNode { node, score }).collect()
+    }
+}
+
+impl Extender for Attempt<'_> {
+    fn scores(&self) -> bool {
+        self.stages.judge.is_some()
+    }
+
+    fn choose(&mut self, cluster: &Cluster, totals: Vec<(NodeIndex, i64)>, draw: u64) -> NodeIndex {
+        let scored = self.scored(cluster, totals).into_iter();
         let tie = |node: NodeIndex| mix(draw ^ node as u64);
-        let best =
-            scored.max_by(|a, b| (a.0 + 0.0).total_cmp(&(b.0 + 0.0)).then(tie(a.1).cmp(&tie(b.1))));
-        best.expect("a node is feasible").1
+        let best = scored.max_by(|a, b| {
+            (a.score + 0.0).total_cmp(&(b.score + 0.0)).then(tie(a.node).cmp(&tie(b.node)))
+        });
+        best.expect("a node is feasible").node
     }
 
     fn narrows(&self) -> bool {

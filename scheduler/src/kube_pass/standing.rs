@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use cell::TaskId;
 
-use super::extender::Extensions;
+use super::extender::{Attempt, Extensions, ScoredNode};
 use super::saved::Gone;
 use super::{Model, Tried, World};
 use crate::kube::cluster::{PodIndex, PodState};
 use crate::kube::queue::Event;
+use crate::random::mix;
 use crate::speed::Speed;
 use crate::stage::{
-    Assignment, Filters, Place, Plan, Queue, QueueOrder, Renamed, SavedPlace, Settings, Step,
+    Advice, Assignment, Filters, Place, Plan, Queue, QueueOrder, Renamed, SavedPlace, ScoredRow,
+    Settings, Step,
 };
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -76,6 +78,23 @@ impl<'a, 'c> Standing<'a, 'c> {
 impl<'c> Place<'c> for Standing<'_, 'c> {
     fn run(self: Box<Self>, tasks: &[TaskId]) -> Plan<'c> {
         super::run(self.world, tasks, &self.options)
+    }
+
+    fn advise(&mut self, task: TaskId, is_offered: &[bool]) -> Advice {
+        let pod = self.world.pod(task);
+        let World { scheduler, extensions: stages, snapshot, task_of, .. } = &mut self.world;
+        let mut totals = scheduler.totals(pod);
+        let feasible_count = totals.len();
+        let cluster = scheduler.cluster();
+        totals.retain(|&(node, _)| is_offered[cluster.source(node)]);
+
+        let scored = Attempt { stages, snapshot, task_of, task }.scored(cluster, totals);
+        let scores = scored
+            .into_iter()
+            .map(|ScoredNode { node, score }| ScoredRow { row: cluster.source(node), score });
+        let (_, decision_count) = scheduler.position();
+        let draw = mix(mix(self.options.seed) ^ decision_count);
+        Advice::of(scores.collect(), feasible_count, |row| mix(draw ^ row as u64))
     }
 
     fn stay(&mut self) {

@@ -11,7 +11,7 @@ use super::ranking::Ranking;
 use crate::pass::Pass;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::score_cache::Fresh;
-use crate::pass::score_table::{Best, score_of};
+use crate::pass::score_table::Best;
 use crate::score::HostView;
 use crate::score::columns::Machines;
 use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
@@ -97,6 +97,19 @@ pub(crate) fn choose(
     best.ok().flatten().map(|row| Best { row, key: 1 })
 }
 
+/// Returns a judge's score of each machine, on all of which the task fits.
+pub(super) fn scores(
+    pass: &Pass<'_, '_>,
+    judge: &dyn Judge,
+    class: ClassIndex,
+    task: TaskId,
+    rows: &[u32],
+) -> Result<Vec<f64>, Stopped> {
+    let mut desk = Desk::default();
+    desk.follow(pass);
+    ask(pass, &desk, judge, class, task, rows)
+}
+
 /// Asks only about what has changed since the class's last turn.
 fn by_class(
     pass: &Pass<'_, '_>,
@@ -152,10 +165,9 @@ fn ask(
     };
     let wanted = wanted(pass, class, task);
     let scores = if judge.reads_base() {
-        let by_keys = || rows.iter().map(|&row| score_of(pass.key(class, row as usize))).collect();
         let base = match &pass.base_judge {
             Some(base) => base.score(wanted, rows, scene)?,
-            None => pass.scores_by_shapes(class, task, rows).unwrap_or_else(by_keys),
+            None => pass.own_scores(class, task, rows),
         };
         judge.rescore(wanted, rows, &base, scene)?
     } else {

@@ -187,8 +187,8 @@ impl Learner {
     fn recount_recent(&mut self) {
         self.recent_sizes = [0; SHAPE_COUNT];
         let recent = std::mem::take(&mut self.recent);
-        for shape in recent.iter() {
-            self.count_recent(shape, 1);
+        for run in recent.runs() {
+            self.count_recent(&run[0], run.len() as i64);
         }
         self.recent = recent;
     }

@@ -43,6 +43,7 @@
 //! Source: Borg (EuroSys '15) §3.2 (queue, feasibility, scoring, preemption) and §3.4 (score
 //! caching, equivalence classes, relaxed randomization).
 
+mod advice;
 mod backlog;
 mod cluster;
 mod desk;

@@ -10,7 +10,7 @@ use super::desk::Desk;
 use super::{Decisions, Examine, Pass};
 use crate::score::judge::Asked;
 use crate::speed::Speed;
-use crate::stage::{Assignment, Place, Plan, Renamed, SavedPass, SavedPlace, Step};
+use crate::stage::{Advice, Assignment, Place, Plan, Renamed, SavedPass, SavedPlace, Step};
 use crate::state::feasible;
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -72,6 +72,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         self.pass.explained = Some((task, Vec::new()));
         self.decide_once(tasks);
         self.pass.explained.take().map(|it| it.1).unwrap_or_default()
+    }
+
+    fn advise(&mut self, task: TaskId, is_offered: &[bool]) -> Advice {
+        self.pass.advise(task, is_offered)
     }
 
     fn learn(&mut self, task: TaskId) {

@@ -5,8 +5,10 @@
 //! - `abilities`: what each can do.
 //! - `stages`: makes the stages of a policy for a run.
 //! - `single_pass`: runs them once.
+//! - `advising`: the stages that an extender of kube-scheduler can carry.
 
 mod abilities;
+mod advising;
 mod list;
 mod single_pass;
 mod stages;
@@ -15,6 +17,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 pub use self::abilities::{Abilities, System};
+pub use self::advising::Uncarried;
 pub use self::list::{NameTaken, add_policy, policies};
 pub use self::single_pass::{pass, pass_on};
 pub(crate) use self::stages::Stages;

@@ -22,7 +22,7 @@ use crate::peers::{
     random_fit,
 };
 use crate::queue::Schedule;
-use crate::score::judge::Judged;
+use crate::score::judge::{Judge, Judged};
 use crate::score::shape_fit::safety::Parts;
 use crate::score::{RowScore, best_fit, e_pvm, hybrid};
 use crate::speed::Speed;
@@ -222,6 +222,10 @@ impl Own {
         Self(Arc::new(ShapeFit(parts)))
     }
 
+    pub(super) fn judge(&self) -> Option<Arc<dyn Judge>> {
+        self.0.own_judge()
+    }
+
     pub(super) fn learns(&self) -> bool {
         self.0.learns()
     }
@@ -233,6 +237,10 @@ impl Own {
 
 trait Begin: Send + Sync {
     fn begin<'a, 'c: 'a>(&self, pass: Setup<'a, 'c>) -> Box<dyn Place<'c> + 'a>;
+
+    fn own_judge(&self) -> Option<Arc<dyn Judge>> {
+        None
+    }
 
     fn learns(&self) -> bool {
         false
@@ -263,5 +271,9 @@ impl Begin for ShapeFit {
 impl<S: RowScore + Clone + Send + 'static> Begin for S {
     fn begin<'a, 'c: 'a>(&self, pass: Setup<'a, 'c>) -> Box<dyn Place<'c> + 'a> {
         pass.scored_by(self.clone())
+    }
+
+    fn own_judge(&self) -> Option<Arc<dyn Judge>> {
+        self.judge().filter(|_| S::IS_JUDGED)
     }
 }

@@ -32,6 +32,7 @@ pub use self::events::{Event, EventKind};
 pub(crate) use self::filters::Filters;
 pub(crate) use self::order::{LargestFirst, Order, Queue, sort};
 pub use self::order::{Ordering, QueueOrder};
+pub use self::place::{Advice, ScoredRow};
 pub(crate) use self::place::{Place, Settings};
 pub(crate) use self::plan::Picky;
 pub use self::plan::{Assignment, PendingLimit, Plan, Step};

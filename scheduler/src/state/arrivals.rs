@@ -149,8 +149,10 @@ impl Recent {
         self.0.is_empty()
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Shape> {
-        self.0.iter()
+    /// Iterates over the arrivals in runs of equal shapes.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &[Shape]> {
+        let (older, newer) = self.0.as_slices();
+        older.chunk_by(Shape::eq).chain(newer.chunk_by(Shape::eq))
     }
 }
 

@@ -50,7 +50,7 @@ pub struct Occupancy {
     alloc_row_of: BTreeMap<TaskId, usize>,
     dead_row_count: usize,
     pub(crate) ports: Ports,
-    /// Kubernetes' hard rules, if the cell is a cluster. Its jobs must not change then.
+    /// Kubernetes' hard rules, if the cell is a cluster. Its tasks then change only through `describe_pod`.
     pub(crate) cluster: Option<ClusterRules>,
     /// Whether this began as the recorded state, in which pods have their start times, deletions and nominations.
     pub(crate) is_recorded: bool,

@@ -4,6 +4,7 @@
 //! that a snapshot keeps current and that are cheap to clone. Tests compare the result with [`crate::kube::framework`].
 
 mod changing;
+mod growing;
 pub(crate) mod planned;
 pub(crate) mod soft;
 mod tallies;
@@ -102,6 +103,8 @@ struct Fixed {
     recorded: RecordedPods,
     /// Made when a policy first reads them.
     soft_rules: OnceLock<soft::Rules>,
+    /// In a cluster that grows, the only template for which the tallies and the soft rules are complete.
+    focus: Option<TemplateIndex>,
 }
 
 impl ClusterRules {
@@ -134,7 +137,8 @@ impl ClusterRules {
                 nominated.entry(row).or_default().push(task);
             }
         }
-        let tallies = Tallies::of(&mut cluster);
+        let all_templates = Vec::from_iter(0..cluster.templates.len());
+        let tallies = Tallies::of(&mut cluster, &all_templates);
         Self {
             counts: tallies.empty(),
             nominated,
@@ -146,6 +150,7 @@ impl ClusterRules {
                 templates,
                 tallies,
                 soft_rules: OnceLock::new(),
+                focus: None,
             }),
         }
     }

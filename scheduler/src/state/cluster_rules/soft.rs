@@ -60,7 +60,8 @@ fn soft_spread(profile: &Profile, pod: &Pod) -> Vec<SpreadConstraint> {
 }
 
 impl Rules {
-    fn of(mut cluster: Cluster) -> Self {
+    /// Makes the rules that some templates state.
+    pub(super) fn of(cluster: &mut Cluster, with_rules: &[TemplateIndex]) -> Self {
         let profile = Profile::v1_36();
         let mut taints = (0..cluster.node_count()).flat_map(|node| &cluster.node(node).taints);
         let zones: BTreeSet<&str> =
@@ -74,7 +75,8 @@ impl Rules {
 
         // The pods of a StatefulSet differ in their labels, but share the tallies of their rules.
         let mut owners_by_rules: BTreeMap<Pod, Vec<TemplateIndex>> = BTreeMap::new();
-        for (index, template) in cluster.templates.iter().enumerate() {
+        for &index in with_rules {
+            let template = &cluster.templates[index];
             let preferred = |affinity: &Affinity| Affinity {
                 required: Vec::new(),
                 preferred: affinity.preferred.clone(),
@@ -89,11 +91,9 @@ impl Rules {
             owners_by_rules.entry(soft_part).or_default().push(index);
         }
         for (pod, owners) in &owners_by_rules {
-            rules.add_spread(&mut cluster, pod, owners);
-            rules.add_affinity(&mut cluster, pod, &pod.affinity, owners, |weight| Kind::Near {
-                weight,
-            });
-            rules.add_affinity(&mut cluster, pod, &pod.anti_affinity, owners, |weight| Kind::Far {
+            rules.add_spread(cluster, pod, owners);
+            rules.add_affinity(cluster, pod, &pod.affinity, owners, |weight| Kind::Near { weight });
+            rules.add_affinity(cluster, pod, &pod.anti_affinity, owners, |weight| Kind::Far {
                 weight,
             });
         }
@@ -161,7 +161,10 @@ pub(crate) struct SoftCounts(Vec<Counts>);
 
 impl ClusterRules {
     fn soft_rules(&self) -> &Rules {
-        self.fixed.soft_rules.get_or_init(|| Rules::of(self.fixed.cluster.clone()))
+        let cluster = &self.fixed.cluster;
+        self.fixed.soft_rules.get_or_init(|| {
+            Rules::of(&mut cluster.clone(), &Vec::from_iter(0..cluster.templates.len()))
+        })
     }
 
     /// Whether a soft rule other than default spreading may apply to a pod.

@@ -112,12 +112,14 @@ impl Tallies {
         }
     }
 
-    pub(super) fn of(cluster: &mut Cluster) -> Self {
+    /// Makes the tallies for the rules of some templates. They count the pods of all templates.
+    pub(super) fn of(cluster: &mut Cluster, with_rules: &[TemplateIndex]) -> Self {
         let profile = Profile::v1_36();
         let mut tallies = Self::new(cluster.templates.len());
         // The pods of a StatefulSet differ in their labels, but share the tallies of their rules.
         let mut by_rules: BTreeMap<Pod, Vec<TemplateIndex>> = BTreeMap::new();
-        for (index, Template { pod, .. }) in cluster.templates.iter().enumerate() {
+        for &index in with_rules {
+            let pod = &cluster.templates[index].pod;
             let required =
                 |it: &Affinity| Affinity { required: it.required.clone(), preferred: Vec::new() };
             let rules = Pod {

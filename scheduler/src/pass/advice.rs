@@ -1,0 +1,57 @@
+//! Scores the machines that another scheduler offers for a task.
+
+use cell::TaskId;
+
+use super::equivalence::ClassIndex;
+use super::score_table::score_of;
+use super::{Examine, Pass, desk};
+use crate::stage::{Advice, ScoredRow};
+
+impl Pass<'_, '_> {
+    pub(super) fn advise(&mut self, task: TaskId, is_offered: &[bool]) -> Advice {
+        self.decision_count += 1;
+        let class = self.class_of(task);
+        self.follow_job(class, task);
+        self.prepare_shapes(task);
+        let (rows, withheld): (Vec<u32>, Vec<u32>) =
+            self.feasible_rows(class).into_iter().partition(|&row| is_offered[row as usize]);
+
+        let scores = match self.traits.judge.clone() {
+            Some(judge) => desk::scores(self, &*judge, class, task, &rows).unwrap_or_default(),
+            None => self.own_scores(class, task, &rows),
+        };
+        let scores =
+            rows.iter().zip(scores).map(|(&row, score)| ScoredRow { row: row as usize, score });
+        let mut advice =
+            Advice::of(scores.collect(), rows.len() + withheld.len(), |row| self.tie(class, row));
+        if self.examine != Examine::All && self.traits.judge.is_none() {
+            advice.row = self.sample_without(class, task, &withheld);
+        }
+        advice
+    }
+
+    /// Returns the built-in score of each machine, on all of which the task fits.
+    pub(super) fn own_scores(&self, class: ClassIndex, task: TaskId, rows: &[u32]) -> Vec<f64> {
+        let by_keys = || rows.iter().map(|&row| score_of(self.key(class, row as usize))).collect();
+        self.scores_by_shapes(class, task, rows).unwrap_or_else(by_keys)
+    }
+
+    /// Returns the choice of a policy that looks at only a sample of the machines.
+    fn sample_without(
+        &mut self,
+        class: ClassIndex,
+        task: TaskId,
+        withheld: &[u32],
+    ) -> Option<usize> {
+        for &row in withheld {
+            self.snapshot.close(row as usize);
+            self.changed(row as usize);
+        }
+        let best = self.choose(class, task);
+        for &row in withheld {
+            self.snapshot.open(row as usize);
+            self.changed(row as usize);
+        }
+        best.map(|best| best.row)
+    }
+}
