@@ -723,6 +723,8 @@ pub mod internal {
     pub use crate::manifests::recording::daemons::follow_copied_nodes;
     pub use crate::manifests::recording::fields::{RECORDED_KINDS, RecordedKind, Redaction};
     pub use crate::manifests::recording::lines::{LineType, RECORDING_VERSION};
+    pub use crate::manifests::recording::mirror::{Mirror, MirroredPod, News};
+    pub use crate::manifests::recording::mirror_cell::MirrorCell;
     pub use crate::manifests::recording::pools::{has_spot_nodes, rent_from_pools};
     pub use crate::mapped::TableOptions;
     pub use crate::not_found::{PUBLIC_NAMES, PublicName};

@@ -9,7 +9,7 @@ use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState,
 use super::demand::{Demand, End, path};
 use super::log::Log;
 use super::nodes::{self, Rows};
-use super::pods::{Owner, Spec};
+use super::pods::{Owner, Spec, selector_of_services};
 use crate::doctor::{Doctor, Examiner};
 use crate::error::TraceError;
 use crate::events::{Kinship, TaskKey};
@@ -158,7 +158,7 @@ impl<'a> Builder<'a> {
     }
 
     fn add_job(&mut self, key: &JobKey<'a>, demands: &[&Demand<'_>], examiner: &mut Examiner) {
-        let Owner { kind, namespace, name, .. } = key.owner;
+        let namespace = &key.owner.namespace;
         let mut open = OpenJob { tasks: Vec::new(), selector: None, specs: BTreeMap::new() };
         if key.owner.is_replicated() {
             self.services.insert(self.cell.jobs.len() as u64);
@@ -169,7 +169,7 @@ impl<'a> Builder<'a> {
             self.add_task(&mut open, index, demand, examiner);
         }
 
-        let name = format!("{kind}/{namespace}/{name}");
+        let name = key.owner.job_name();
         let count =
             *self.name_counts.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
         let name = if count == 1 { name } else { format!("{name}@{count}") };
@@ -276,14 +276,7 @@ impl<'a> Builder<'a> {
 
     fn add_spec(&mut self, spec: &Spec, volumes: &[&String], selector: Option<&Selector>) -> usize {
         let pod = &spec.pod;
-        let of_services = || {
-            let services =
-                self.log.services.get(&pod.namespace).into_iter().flat_map(BTreeMap::values);
-            let selecting = services.filter(|labels| {
-                labels.iter().all(|(key, value)| pod.labels.get(key) == Some(value))
-            });
-            Selector(equal_to(selecting.flatten().collect::<BTreeMap<_, _>>()))
-        };
+        let of_services = || selector_of_services(&self.log.services, pod);
         let mut live = LiveSpec::default();
         live.pod = pod.clone();
         live.pod.owner_selector = selector.cloned().unwrap_or_else(of_services);

@@ -83,6 +83,11 @@ impl Line {
     }
 }
 
+/// Returns the tree of an object that was never written to a line.
+pub(super) fn spot_of(object: serde_json::Value) -> Spot {
+    OnLine(0).deserialize(object).expect("every JSON value is a tree")
+}
+
 /// Whether the writer of a line was stopped in its middle.
 pub(super) fn is_cut_off(bytes: &[u8]) -> bool {
     !bytes.ends_with(b"\n")

@@ -3,6 +3,8 @@
 //! `lines` parses a line, and `log` follows the objects, with `pods` for the life of a pod. `nodes` then makes a row of each
 //! state of a node, `demand` joins victims with their replacements, and `build` makes the history.
 //! `pools` and `daemons` give such a history other nodes. `fields` chooses what a recorder stores.
+//!
+//! `mirror` reads the same fields, but keeps only the present state of a running cluster, and `mirror_cell` makes a cell of it.
 
 mod build;
 pub(crate) mod daemons;
@@ -10,6 +12,8 @@ mod demand;
 pub(crate) mod fields;
 pub(crate) mod lines;
 mod log;
+pub(crate) mod mirror;
+pub(crate) mod mirror_cell;
 mod nodes;
 mod pods;
 pub(crate) mod pools;

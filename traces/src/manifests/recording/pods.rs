@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use cell::kube::{NodeAffinity, Pod, REGION, ZONE};
+use cell::kube::{Labels, NodeAffinity, Pod, REGION, Selector, ZONE};
 
 use super::log::Since;
 use crate::history::ActEnd;
@@ -12,6 +12,7 @@ use crate::manifests::dump::Identity;
 use crate::manifests::fault::Fault;
 use crate::manifests::gpu_share::Annotated;
 use crate::manifests::objects::Reading;
+use crate::manifests::selector::equal_to;
 use crate::manifests::tree::{Spot, Tree, digest};
 
 /// What a pod asks for.
@@ -40,7 +41,7 @@ pub(super) struct Owner {
 }
 
 impl Owner {
-    fn of(reading: &Reading<'_>) -> Self {
+    pub(super) fn of(reading: &Reading<'_>) -> Self {
         let Identity { namespace, name, .. } = reading.identity.clone();
         let is_controller = |owner: &&Spot| {
             owner.get("controller").is_some_and(|flag| flag.tree == Tree::Bool(true))
@@ -53,6 +54,10 @@ impl Owner {
             namespace,
             name: text("name").unwrap_or(name),
         }
+    }
+
+    pub(super) fn job_name(&self) -> String {
+        format!("{}/{}/{}", self.kind, self.namespace, self.name)
     }
 
     /// Whether the owner keeps a number of replicas running, which kube-scheduler spreads by default.
@@ -218,31 +223,7 @@ impl Pods {
     }
 
     fn spec(&mut self, reading: &Reading<'_>) -> Result<usize, Fault> {
-        let part = |name, is_read: fn(&str) -> bool| {
-            digest(
-                reading
-                    .spot
-                    .get(name)
-                    .and_then(Spot::entries)
-                    .unwrap_or_default()
-                    .iter()
-                    .filter(|(key, _)| is_read(key)),
-            )
-        };
-        let is_resizing = items(reading.spot, "status.conditions")
-            .iter()
-            .any(|condition| condition.text("type") == Some("PodResizePending"));
-        let key = [
-            part("metadata", |key| {
-                ["namespace", "labels", "annotations", "ownerReferences"].contains(&key)
-            }),
-            part("spec", |key| key != "nodeName"),
-            if is_resizing {
-                part("status", |_| true)
-            } else {
-                part("status", |key| key.ends_with("ontainerStatuses"))
-            },
-        ];
+        let key = Spec::digest(reading);
         if let Some(&known) = self.spec_by_digest.get(&key) {
             return Ok(known);
         }
@@ -257,7 +238,36 @@ impl Pods {
 }
 
 impl Spec {
-    fn of(reading: &Reading<'_>) -> Result<Self, Fault> {
+    /// Returns hashes of all that [`Spec::of`] reads, which take far less time than decoding.
+    pub(super) fn digest(reading: &Reading<'_>) -> [u64; 3] {
+        let part = |name, is_read: fn(&str) -> bool| {
+            digest(
+                reading
+                    .spot
+                    .get(name)
+                    .and_then(Spot::entries)
+                    .unwrap_or_default()
+                    .iter()
+                    .filter(|(key, _)| is_read(key)),
+            )
+        };
+        let is_resizing = items(reading.spot, "status.conditions")
+            .iter()
+            .any(|condition| condition.text("type") == Some("PodResizePending"));
+        [
+            part("metadata", |key| {
+                ["namespace", "labels", "annotations", "ownerReferences"].contains(&key)
+            }),
+            part("spec", |key| key != "nodeName"),
+            if is_resizing {
+                part("status", |_| true)
+            } else {
+                part("status", |key| key.ends_with("ontainerStatuses"))
+            },
+        ]
+    }
+
+    pub(super) fn of(reading: &Reading<'_>) -> Result<Self, Fault> {
         let live = reading.pod()?;
         let template = live.template;
         if template.priority.is_none() && template.priority_class.is_some() {
@@ -318,12 +328,23 @@ impl Spec {
     }
 }
 
+/// Returns the selector by which kube-scheduler spreads a pod without a replicated owner: that of its services.
+pub(super) fn selector_of_services(
+    services: &BTreeMap<String, BTreeMap<String, Labels>>,
+    pod: &Pod,
+) -> Selector {
+    let in_namespace = services.get(&pod.namespace).into_iter().flat_map(BTreeMap::values);
+    let selecting = in_namespace
+        .filter(|labels| labels.iter().all(|(key, value)| pod.labels.get(key) == Some(value)));
+    Selector(equal_to(selecting.flatten().collect::<BTreeMap<_, _>>()))
+}
+
 fn items<'a>(spot: &'a Spot, path: &str) -> &'a [Spot] {
     spot.at(path).and_then(Spot::items).unwrap_or_default()
 }
 
 /// Returns a text, unless it is absent or empty.
-fn text_at<'a>(spot: &'a Spot, path: &str) -> Result<Option<&'a str>, Fault> {
+pub(super) fn text_at<'a>(spot: &'a Spot, path: &str) -> Result<Option<&'a str>, Fault> {
     match spot.at(path).filter(|value| !value.is_blank()).map(|value| &value.tree) {
         None => Ok(None),
         Some(Tree::Text(text)) => Ok(Some(text)),
