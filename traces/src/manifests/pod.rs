@@ -23,8 +23,8 @@ use super::quantity;
 use super::selector::{label_selector, merge_label_keys, node_term};
 use crate::error::quoted;
 
-/// Scheduler of pods that name none.
-const DEFAULT_SCHEDULER: &str = "default-scheduler";
+/// The names of schedulers that are known to be kube-scheduler. The last is that of `deploy/kubernetes/scheduler.yaml`.
+const STOCK_SCHEDULERS: [&str; 3] = ["", "default-scheduler", "fauxmaster"];
 /// Address that stands for all addresses of a host.
 const ALL_ADDRESSES: &str = "0.0.0.0";
 
@@ -41,7 +41,7 @@ pub(super) struct Template {
     pub(super) preemption: Option<PreemptionPolicy>,
     /// Whether a scheduling gate holds the pod back.
     pub(super) is_gated: bool,
-    /// Name of the scheduler, if it is not the default one.
+    /// Name of the scheduler, unless it is known to be kube-scheduler.
     pub(super) other_scheduler: Option<String>,
     /// Number of resource claims.
     pub(super) claim_count: usize,
@@ -147,7 +147,7 @@ pub(super) fn template(
         other_scheduler: spec
             .scheduler_name
             .clone()
-            .filter(|name| !name.is_empty() && name != DEFAULT_SCHEDULER),
+            .filter(|name| !STOCK_SCHEDULERS.contains(&name.as_str())),
         claim_count: spec.resource_claims.as_ref().map_or(0, Vec::len),
         volume_claims: super::volume::claims(spec, metadata.and_then(|it| it.name.as_ref())),
         claim_prefixes: Vec::new(),
