@@ -15,6 +15,9 @@ pub use crate::kube::eviction::{Consent, kept_nodes, movers};
 pub use crate::kube::move_limits::{count_csi_nodes_as_read, limit_moves};
 pub use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::Drains;
+pub use crate::kube::serve::ServeArgs;
+#[cfg(feature = "kube-client")]
+pub use crate::kube::serve::running::{Audience, serve as serve_kubernetes};
 pub use crate::kube::trial::{ClusterSchedulerArgs, lift, place_all, trial_count};
 pub use crate::measure::names::{custom_quantity, is_replay_metric, title};
 pub use crate::measure::observe::{Observer, Stage};

@@ -13,6 +13,15 @@ use crate::measure::{Measured, WithPolicy};
 use crate::run::Run;
 use crate::work::Work;
 
+/// A policy that can be called again after it has failed.
+#[expect(missing_debug_implementations, reason = "it holds a function")]
+pub struct Recoverable {
+    /// The policy, which fails by a panic.
+    pub policy: Policy,
+    /// Returns the error behind such a panic, and forgets that error.
+    pub take_failure: Box<dyn Fn() -> Option<String> + Send>,
+}
+
 /// Makes policies from their files.
 pub trait Loader: Sync {
     /// Returns an instance of a policy. It may pack a cell. With `is_for_replay`, it only serves to check options.
@@ -20,6 +29,12 @@ pub trait Loader: Sync {
     /// # Errors
     /// If the file cannot be run, or does not define the policy.
     fn policy(&self, name: &str, is_for_replay: bool) -> anyhow::Result<Policy>;
+
+    /// Returns an instance of a policy for an extender of kube-scheduler.
+    ///
+    /// # Errors
+    /// As [`Loader::policy`], and if the policy needs a replay.
+    fn for_extender(&self, name: &str) -> anyhow::Result<Recoverable>;
 
     /// Calls `run` with a new instance of a policy, and with the observer that this instance needs in a replay.
     ///
@@ -54,6 +69,12 @@ fn loader(name: &str) -> anyhow::Result<&'static dyn Loader> {
 /// Does what [`Loader::policy`] does.
 pub(crate) fn policy(name: &str, is_for_replay: bool) -> anyhow::Result<Policy> {
     loader(name)?.policy(name, is_for_replay)
+}
+
+/// Does what [`Loader::for_extender`] does.
+#[cfg(feature = "kube-client")]
+pub(crate) fn for_extender(name: &str) -> anyhow::Result<Recoverable> {
+    loader(name)?.for_extender(name)
 }
 
 /// Replays work under a policy from a file. Such a policy may keep state, so the replay gets a new instance.

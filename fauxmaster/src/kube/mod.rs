@@ -4,14 +4,17 @@
 //! - [`real`]: the real kube-scheduler as a policy.
 //! - [`check`] and [`decisions`]: hold the model to cases with known outcomes, and to recorded decisions.
 //! - [`capacity`] and [`scale_down`]: how many more pods fit on a cluster, and which nodes it could do without.
-//! - `record`: writes the history of a running cluster to a file.
+//! - `connection`, `record` and `serve`: log in to a running cluster, write its history to a file, and place its pods.
 //! - `eviction` and `safe_drain`: which pods may be evicted, and which drains hold under the cluster's own scheduler.
+//! - `drain_commands`: the calls of `kubectl` that carry a drain out.
 
 pub mod capacity;
 mod case;
 pub mod check;
 pub mod config;
+pub(crate) mod connection;
 pub mod decisions;
+pub(crate) mod drain_commands;
 pub(crate) mod eviction;
 pub(crate) mod move_limits;
 pub mod real;
@@ -20,6 +23,7 @@ pub(crate) mod record;
 pub(crate) mod safe_drain;
 pub mod scale_down;
 mod scaling;
+pub(crate) mod serve;
 pub(crate) mod trial;
 
 use cell::kube::PreemptionPolicy;

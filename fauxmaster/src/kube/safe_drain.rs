@@ -16,8 +16,8 @@ use terminal::{counted, grouped};
 
 use super::eviction::{Consent, movers};
 use super::move_limits::for_draining;
-use super::shown_name;
 use super::trial::{ClusterSchedulerArgs, lift, place_all, replace, trial_count};
+use super::{drain_commands, shown_name};
 use crate::PackOptions;
 use crate::internal::interrupt::is_interrupted;
 use crate::workload::{Purpose, generator, waiting};
@@ -103,7 +103,7 @@ impl SafeDrain {
         };
         Self {
             safe_to_drain: safe.iter().map(name).collect(),
-            drain_commands: commands(&start, &safe),
+            drain_commands: drain_commands::plain(&start, &safe),
             cluster_scheduler: scheduler.name().to_owned(),
             trial_count: trials.count_for(&safe),
             needs_steering: steered.iter().map(describe).collect(),
@@ -149,39 +149,6 @@ impl SafeDrain {
         }
         text
     }
-}
-
-/// Returns the shell commands for a drain. All nodes are cordoned first, so that no pod moves twice.
-fn commands(start: &Snapshot<'_>, rows: &[usize]) -> Vec<String> {
-    let cell = start.cell();
-    let command = |words: &str, rows: &[usize]| {
-        let names = Vec::from_iter(rows.iter().map(|&row| cell.machines[row].name.as_str()));
-        let end_of_options =
-            if names.iter().any(|name| name.starts_with('-')) { " --" } else { "" };
-        format!(
-            "kubectl {words}{end_of_options} {}",
-            shlex::try_join(names).expect("names have no control characters")
-        )
-    };
-    let drain = |&row: &usize| {
-        let pods = start
-            .tasks_on(row)
-            .iter()
-            .filter(|&&task| !cell.is_tied(task))
-            .filter_map(|task| cell.kube.as_ref()?.live.pods.get(task));
-        let pods = Vec::from_iter(pods.filter(|pod| !pod.is_daemon));
-        let mut words = "drain --ignore-daemonsets".to_owned();
-        words.extend(
-            pods.iter().any(|pod| pod.eviction.has_empty_dir).then_some(" --delete-emptydir-data"),
-        );
-        words.extend(pods.iter().any(|pod| !pod.has_controller).then_some(" --force"));
-        command(&words, &[row])
-    };
-    (!rows.is_empty())
-        .then(|| command("cordon", rows))
-        .into_iter()
-        .chain(rows.iter().map(drain))
-        .collect()
 }
 
 struct Failure {

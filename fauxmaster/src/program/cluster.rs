@@ -15,9 +15,9 @@ use crate::internal::interrupt;
 use crate::kube::capacity::capacity;
 use crate::kube::config::policy_by_name;
 use crate::kube::move_limits::count_csi_nodes_as_read;
-use crate::kube::own_scheduler;
 use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::{ScaleDown, scale_down_within};
+use crate::kube::{drain_commands, own_scheduler};
 use crate::records::{CsvFile, defuse};
 use crate::table::table_of_reasons;
 use crate::{Start, notes};
@@ -130,6 +130,7 @@ struct Removable<'a> {
     safe: SafeDrain,
     #[serde(flatten)]
     plan: &'a ScaleDown,
+    steered_commands: Vec<String>,
 }
 
 pub(super) fn removable(
@@ -180,7 +181,11 @@ pub(super) fn removable(
     say(
         NAME,
         &if cluster.json {
-            json(&Removable { safe, plan: &plan })?
+            json(&Removable {
+                safe,
+                plan: &plan,
+                steered_commands: drain_commands::steered(&trace.cell, &plan),
+            })?
         } else {
             text + &of_pending(plan.pending_count)
         },

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 
+use crate::kube::connection::ConnectionArgs;
+use crate::kube::serve::ServeArgs;
 use crate::run::values::TimeArg;
 
 #[derive(Debug, Subcommand)]
@@ -16,6 +18,13 @@ pub(super) enum Command {
     ///
     /// Example: fauxmaster kube record --context staging --for 24h --out day.jsonl.gz
     Record(RecordArgs),
+    /// Place a cluster's pods with a policy, as a scheduler extender.
+    ///
+    /// kube-scheduler still filters the nodes and binds the pods. It also chooses the node whenever the policy fails or is late.
+    /// deploy/kubernetes has a configuration of kube-scheduler that calls this command.
+    ///
+    /// Example: fauxmaster kube serve --policy shape-fit-2 --shadow --context staging
+    Serve(Box<ServeArgs>),
 }
 
 #[derive(Args, Debug)]
@@ -31,44 +40,76 @@ pub(super) struct RecordArgs {
     /// Zones, instance types, resource names and short numbers stay readable.
     #[arg(long)]
     hash_names: bool,
-    /// Kubeconfig file [default: the one that kubectl uses].
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
-    /// Context in the kubeconfig [default: the current context].
-    #[arg(long, value_name = "NAME")]
-    context: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
 }
 
 #[cfg(feature = "kube-client")]
-pub(super) fn run(Command::Record(args): &Command) -> anyhow::Result<ExitCode> {
-    use std::sync::Arc;
+pub(super) fn run(command: &Command) -> anyhow::Result<ExitCode> {
+    use self::at_terminal::{IS_STOPPED, Terminal};
+    use crate::kube::record::{Options, record};
+    use crate::kube::serve::running::{Audience, serve};
+
+    match command {
+        Command::Serve(args) => drop(serve(args, None, &Terminal)?),
+        Command::Record(args) => {
+            let tell = |note: &str| Terminal.tell(note);
+            let updates = args.connection.watch(&tell)?;
+            let options = Options {
+                out: &args.out,
+                length: args.length.map(|time| time.0),
+                redaction: traces::internal::Redaction { salt: args.hash_names.then(rand::random) },
+                is_stopped: &IS_STOPPED,
+                tell: &tell,
+            };
+            Terminal.print(&record(&updates, &options)?);
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(feature = "kube-client")]
+mod at_terminal {
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::sync::{Arc, LazyLock};
 
     use signal_hook::consts::{SIGINT, SIGTERM};
     use signal_hook::flag;
 
-    use super::NAME;
-    use crate::kube::record::{Options, record, watch};
+    use crate::kube::serve::running::Audience;
+    use crate::program::NAME;
 
-    let tell = |text: &str| terminal::note(NAME, text);
-    let cluster = kube_watch::Cluster::find(args.kubeconfig.as_deref(), args.context.as_deref())?;
-    tell(&format!("context {}, server {}", cluster.context, cluster.server));
-    let updates = watch(cluster)?;
+    /// The first signal sets this flag, and a second one ends the program. Before the flag's first use, as during a login, the
+    /// first signal ends the program.
+    pub(super) static IS_STOPPED: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| {
+        let is_stopped = Arc::default();
+        for signal in [SIGINT, SIGTERM] {
+            flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&is_stopped))
+                .and_then(|_| flag::register(signal, Arc::clone(&is_stopped)))
+                .expect("every process may catch these signals");
+        }
+        is_stopped
+    });
 
-    // The first signal ends the recording, and a second one the program.
-    let is_stopped = Arc::default();
-    for signal in [SIGINT, SIGTERM] {
-        flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&is_stopped))?;
-        flag::register(signal, Arc::clone(&is_stopped))?;
+    pub(super) struct Terminal;
+
+    impl Audience for Terminal {
+        fn tell(&self, note: &str) {
+            terminal::note(NAME, note);
+        }
+
+        fn print(&self, line: &str) {
+            crate::cli::say(NAME, line);
+        }
+
+        fn end_policy(&self, _: std::os::unix::thread::RawPthread) {
+            std::process::exit(0);
+        }
+
+        fn wants_end(&self) -> bool {
+            IS_STOPPED.load(Ordering::Relaxed)
+        }
     }
-    let options = Options {
-        out: &args.out,
-        length: args.length.map(|time| time.0),
-        redaction: traces::internal::Redaction { salt: args.hash_names.then(rand::random) },
-        is_stopped: &is_stopped,
-        tell: &tell,
-    };
-    crate::cli::say(NAME, &record(&updates, &options)?);
-    Ok(ExitCode::SUCCESS)
 }
 
 #[cfg(not(feature = "kube-client"))]

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::bail;
-use kube_watch::{Change, Cluster, Resource, Update};
+use kube_watch::{Change, Update};
 use serde_json::{Value, json};
 use traces::internal::{LineType, RECORDED_KINDS, RECORDING_VERSION, Redaction};
 use xxhash_rust::xxh3::xxh3_64;
@@ -55,13 +55,6 @@ struct Recorder<'a> {
     change_count: u64,
     gap_count: u64,
     has_warned_of_numbers: bool,
-}
-
-/// Logs in, and begins to watch all kinds that a recording has.
-pub(crate) fn watch(cluster: Cluster) -> anyhow::Result<Receiver<Update>> {
-    cluster.watch(
-        &RECORDED_KINDS.map(|kind| Resource { api_version: kind.api_version, plural: kind.plural }),
-    )
 }
 
 /// Records until the time is over or the recording is stopped. Returns a summary for the user.
