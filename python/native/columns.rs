@@ -1,8 +1,10 @@
 //! The columns of tasks, machines and finished jobs by their names. `_view.py` describes them.
 
+use cell::kube::Labels;
 use cell::{JobId, TaskId};
 use pyo3::exceptions::{PyAttributeError, PyRuntimeError};
 use pyo3::prelude::*;
+use scheduler::Snapshot;
 use scheduler::own::View;
 
 use crate::machines::array;
@@ -121,4 +123,14 @@ pub(crate) fn of_finished(view: &View<'_>, name: &str, column: Column<'_, usize>
         "success" => column.of(|at| jobs[at].success),
         _ => Err(PyAttributeError::new_err(name.to_owned())),
     }
+}
+
+/// Returns the labels of a task that is a Kubernetes pod.
+pub(crate) fn pod_labels<'c>(snapshot: &Snapshot<'c>, task: TaskId) -> Option<&'c Labels> {
+    Some(&snapshot.cell().kube.as_ref()?.pod_of(task).labels)
+}
+
+/// Returns a label of a Kubernetes node, or an attribute of any other machine.
+pub(crate) fn node_label<'c>(snapshot: &Snapshot<'c>, row: usize, key: &str) -> Option<&'c str> {
+    Some(snapshot.cell().machine(snapshot.slot(row).machine).attributes.get(key)?)
 }

@@ -8,11 +8,12 @@ use std::sync::{Arc, Mutex};
 
 use experiments::internal::{Served, set_interpreter};
 use experiments::study::{Host, WithPolicy, is_study};
-use fauxmaster::internal::policy_files::{Loader, set_loader};
+use fauxmaster::internal::policy_files::{Loader, Recoverable, set_loader};
 use fauxmaster::measure::Measured;
 use pyo3::prelude::*;
 use scheduler::Policy;
 
+use crate::extender::recoverable;
 use crate::judge::{Function, lock, warn};
 use crate::meter::Meter;
 use crate::now::Clock;
@@ -75,6 +76,13 @@ impl Loader for Files {
         in_python(|py| {
             let wish = py.import(MODULE)?.call_method1("shared_policy", (name,))?.extract()?;
             hand_out(py, &wish, is_for_replay.then(Arc::default).as_ref())
+        })
+    }
+
+    fn for_extender(&self, name: &str) -> anyhow::Result<Recoverable> {
+        in_python(|py| {
+            let wish = py.import(MODULE)?.call_method1("unused_policy", (name,))?.extract()?;
+            Ok(recoverable(py, &wish)?.expect("a custom policy has a function"))
         })
     }
 

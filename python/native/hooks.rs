@@ -30,7 +30,7 @@ pub(crate) struct Methods {
     /// Calls a method with a [`Lens`] and the ids of tasks, and returns a flat array.
     call: Py<PyAny>,
     /// Name, file and line of each method.
-    places: BTreeMap<String, String>,
+    pub places: BTreeMap<String, String>,
     noise: Option<f64>,
     /// The period, and the costs of a migration and of a resize.
     timing: (Duration, Duration, Duration),

@@ -166,10 +166,15 @@ impl Function {
         all: &[impl Deref<Target = Self>],
         thrown: Box<dyn Any + Send>,
     ) -> PyErr {
-        match all.iter().find_map(|function| lock(&function.failure).take()) {
+        match all.iter().find_map(|function| function.take_failure()) {
             Some(failure) if thrown.is::<Failed>() => failure,
             _ => resume_unwind(thrown),
         }
+    }
+
+    /// Returns the error with which the function has failed. The function can then be asked again.
+    pub(crate) fn take_failure(&self) -> Option<PyErr> {
+        lock(&self.failure).take()
     }
 
     /// Shows how far the run is, and ends it if the user has pressed Ctrl-C. For work that may go on for long

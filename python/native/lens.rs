@@ -13,6 +13,7 @@ use scheduler::queue::{Queued, Round};
 
 use crate::columns::{self, Column};
 use crate::extra::Extra;
+use crate::now::names;
 
 /// What a hook is asked about.
 pub(crate) enum Source<'s, 'r, 'a, 'c> {
@@ -133,6 +134,40 @@ impl Lens {
             "machines" => columns::of_machines(view, name, Column(py, &rows())),
             "finished" => columns::of_finished(view, name, Column(py, &rows())),
             _ => columns::of_tasks(view, name, Column(py, &tasks_of(view, &ids)?)),
+        })
+    }
+
+    fn pod_label(
+        &self,
+        py: Python<'_>,
+        ids: PyReadonlyArray1<'_, i64>,
+        key: &str,
+        default: &str,
+    ) -> PyResult<Py<PyAny>> {
+        self.read(|view| {
+            let label = |task| columns::pod_labels(view.snapshot, task)?.get(key);
+            names(
+                py,
+                tasks_of(view, &ids)?
+                    .into_iter()
+                    .map(|task| label(task).map_or(default, String::as_str)),
+            )
+        })
+    }
+
+    fn node_label(
+        &self,
+        py: Python<'_>,
+        rows: Vec<usize>,
+        key: &str,
+        default: &str,
+    ) -> PyResult<Py<PyAny>> {
+        self.read(|view| {
+            names(
+                py,
+                rows.iter()
+                    .map(|&row| columns::node_label(view.snapshot, row, key).unwrap_or(default)),
+            )
         })
     }
 

@@ -5,7 +5,7 @@
 //! for each call of a user's function.
 //!
 //! - `cell`: a cell that was read.
-//! - `pack`, `compact`, `replay`, `compare`, `study`, `fidelity` and `serve`: what the functions of the package do.
+//! - `pack`, `compact`, `replay`, `compare`, `study`, `fidelity`, `serve` and `extender`: what the functions of the package do.
 //! - `commands`: the programs `fauxmaster` and `experiments`.
 //! - `episode`, `agent` and `mailbox`: the environments of `fauxmaster.gym`.
 //! - `records`: the jobs, tasks and events of a replay.
@@ -27,6 +27,7 @@ mod commands;
 mod compact;
 mod compare;
 mod episode;
+mod extender;
 mod extra;
 #[cfg(target_os = "linux")]
 mod fidelity;
@@ -61,6 +62,8 @@ mod _native {
     use crate::commands::run_program;
     #[pymodule_export]
     use crate::episode::{Episode, Replays, Step};
+    #[pymodule_export]
+    use crate::extender::serve_kubernetes;
     #[cfg(target_os = "linux")]
     #[pymodule_export]
     use crate::fidelity::fidelity;

@@ -1,5 +1,6 @@
 //! Machines as a Python function sees them: columns of numbers, each made when it is asked for.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, ThreadId};
 
@@ -112,6 +113,7 @@ pub(crate) struct Machines {
     len: usize,
     made: [OnceLock<Py<PyAny>>; COLUMNS.len()],
     fits: OnceLock<Py<PyAny>>,
+    has_read_labels: AtomicBool,
 }
 
 /// Takes the source away again, also if the function raises or the program unwinds.
@@ -146,6 +148,7 @@ impl Machines {
             len: rows.len(),
             made: [const { OnceLock::new() }; COLUMNS.len()],
             fits: OnceLock::new(),
+            has_read_labels: AtomicBool::new(false),
         };
         let machines = Bound::new(py, machines)?;
         let _lent = Lent(machines.get());
@@ -175,7 +178,8 @@ impl Machines {
             Column::Term(1),
             Column::Term(2),
         ];
-        columns.iter().any(|column| self.made[column.place()].get().is_some())
+        self.has_read_labels.load(Ordering::Relaxed)
+            || columns.iter().any(|column| self.made[column.place()].get().is_some())
     }
 
     /// Says which capacity that the function has read is 0 on a machine, and so may have been divided by.
@@ -511,5 +515,18 @@ impl Machines {
     #[getter]
     fn row(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.column(py, Column::Row)
+    }
+
+    /// Return the value of a Kubernetes node's label for each machine, or `default` where there is no
+    /// such label. Other machines give their attributes. Call this before your function returns.
+    #[pyo3(signature = (key, default = ""))]
+    fn node_label(&self, py: Python<'_>, key: &str, default: &str) -> PyResult<Py<PyAny>> {
+        self.has_read_labels.store(true, Ordering::Relaxed);
+        let values = self.read(|source| {
+            let label =
+                |&row: &u32| crate::columns::node_label(source.scene.snapshot, row as usize, key);
+            source.rows.iter().map(|row| label(row).unwrap_or(default).to_owned()).collect()
+        })?;
+        crate::now::names(py, values.iter().map(String::as_str))
     }
 }

@@ -79,6 +79,11 @@ impl Wish {
         Ok(Some(Arc::new(function)))
     }
 
+    /// Returns name, file and line of a method, if the policy has it.
+    pub(crate) fn place_of(&self, hook: &str) -> Option<&str> {
+        Some(self.methods.as_ref()?.places.get(hook)?)
+    }
+
     /// Whether the function takes the time as a third parameter.
     pub(crate) fn takes_now(&self) -> bool {
         self.takes_now

@@ -6,6 +6,7 @@ use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use scheduler::own::{Scene, Wanted};
 
+use crate::columns::pod_labels;
 use crate::machines::array;
 use crate::now::names;
 
@@ -46,6 +47,7 @@ pub(crate) struct Task {
     priority: u16,
     band: &'static str,
     tasks_in_job: usize,
+    labels: cell::kube::Labels,
     /// Whether each machine may run at most one task of the job.
     #[pyo3(get)]
     different_machines: bool,
@@ -68,6 +70,7 @@ impl Task {
             priority: job.priority.get(),
             band: job.priority.band().name(),
             tasks_in_job: job.tasks.len(),
+            labels: pod_labels(scene.snapshot, wanted.id).cloned().unwrap_or_default(),
             different_machines: job.different_machines,
         }
     }
@@ -81,6 +84,10 @@ impl Task {
     /// Returns the task as one that stands for its class.
     pub(crate) fn for_class(self) -> Self {
         Self { is_class: true, ..self }
+    }
+
+    fn label<'a>(&'a self, key: &str, default: &'a str) -> &'a str {
+        self.labels.get(key).map_or(default, String::as_str)
     }
 
     /// Returns a value that tells equal tasks apart.
@@ -140,6 +147,12 @@ impl Task {
     #[getter]
     fn tasks_in_job(&self) -> PyResult<usize> {
         self.own("tasks_in_job", self.tasks_in_job)
+    }
+
+    /// Return the value of a Kubernetes pod's label, or `default` if the task has no such label.
+    #[pyo3(signature = (key, default = ""))]
+    fn pod_label(&self, key: &str, default: &str) -> PyResult<String> {
+        self.own("pod_label", self.label(key, default).to_owned())
     }
 }
 
@@ -273,5 +286,11 @@ impl Queue {
     #[getter]
     fn different_machines(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.numbers(py, 11, |task| task.different_machines)
+    }
+
+    /// Return the value of a Kubernetes pod's label for each task, or `default` where there is no such label.
+    #[pyo3(signature = (key, default = ""))]
+    fn pod_label(&self, py: Python<'_>, key: &str, default: &str) -> PyResult<Py<PyAny>> {
+        names(py, self.tasks.iter().map(|task| task.label(key, default)))
     }
 }

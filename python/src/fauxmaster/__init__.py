@@ -32,7 +32,7 @@ from ._pack import Packing, pack
 from ._policy import PolicyLike, by_class, plan, policies
 from ._refused import Refused
 from ._replay import Replay, replay
-from ._serve import serve
+from ._serve import serve, serve_kubernetes
 from ._speeds import speeds
 from ._study import Study, gather, study
 from ._traces import jobs
@@ -79,6 +79,7 @@ __all__ = [
     "policies",
     "replay",
     "serve",
+    "serve_kubernetes",
     "speeds",
     "study",
     "verify",

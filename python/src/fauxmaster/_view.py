@@ -118,6 +118,14 @@ class Tasks(_TaskTable):
         """The task's key for `timer` and `resize`. Across calls, identify tasks by `job` and `index`."""
         return self._rows
 
+    @property
+    def pod_label(self) -> Any:
+        """`pod_label(key, default="")` returns the value of a Kubernetes pod's label for each task."""
+        # A job table may have had an extra column of this name before pods had labels.
+        if "pod_label" in self._lens.extra_names():
+            return self.extra("pod_label")
+        return lambda key, default="": self._lens.pod_label(self._rows, key, default)
+
     def speed_on(self, rows: ArrayLike, tasks: ArrayLike | None = None, spread: int = 0) -> np.ndarray:
         """Return the speed of each task's job on each machine in `rows`, without interference.
 
@@ -230,6 +238,10 @@ class CellMachines(_Table):
     free_ram_share = _Share("ram")
     free_disk_share = _Share("disk")
     free_gpu_share = _Share("gpu")
+
+    def node_label(self, key: str, default: str = "") -> np.ndarray:
+        """Return the value of a Kubernetes node's label for each machine, or `default` without the label."""
+        return self._lens.node_label(self._rows.tolist(), key, default)
 
 
 class FinishedJobs(_Table):
@@ -352,6 +364,16 @@ class Joined:
         """Return the same as `Tasks.extra`, and for a single task its value."""
         column = self._tasks.extra(name)
         return column if isinstance(self._native, _native.Queue) else column[0].item()
+
+    @property
+    def pod_label(self) -> Any:
+        """The same as `Tasks.pod_label`, and for a single task its value."""
+        of_tasks = self._tasks.pod_label
+        if isinstance(self._native, _native.Queue):
+            return of_tasks
+        if callable(of_tasks):
+            return lambda key, default="": of_tasks(key, default)[0].item()
+        return of_tasks[0].item()
 
     def __dir__(self) -> list[str]:
         return sorted({*dir(self._native), *dir(self._tasks)})
