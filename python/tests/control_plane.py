@@ -22,7 +22,7 @@ from support import fetch, installed, running
 
 PROGRAMS = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "cell-manager/kubernetes-1.34"
 # Without the controller of the nodes' life cycle, nodes need no heartbeats.
-CONTROLLERS = "deployment,replicaset,statefulset,daemonset,job,disruption"
+CONTROLLERS = "deployment,replicaset,statefulset,daemonset,job,disruption,serviceaccount-token"
 DUMPED_KINDS = "nodes,pods,deployments,replicasets,statefulsets,daemonsets,jobs,pdb,pv,pvc,csinodes"
 
 
@@ -69,7 +69,12 @@ class ControlPlane:
             self.wait_for_api_server()
             as_client = "--kubeconfig=config --secure-port=0 --leader-elect=false --kube-api-qps=500"
             self.start("kube-scheduler", as_client)
-            self.start("kube-controller-manager", as_client, f"--controllers={CONTROLLERS}")
+            self.start(
+                "kube-controller-manager",
+                as_client,
+                f"--controllers={CONTROLLERS}",
+                "--service-account-private-key-file=key --root-ca-file=cert",
+            )
             self.cleanup = self.cleanup.pop_all()
         return self
 
@@ -92,10 +97,11 @@ class ControlPlane:
         }
         (self.folder / "config").write_text(json.dumps(config))
 
-    def start(self, *lines):
-        name, *options = " ".join(lines).split()
+    def start(self, *lines, name=None):
+        program, *options = " ".join(lines).split()
+        name = name or program
         self.command_lines[name] = lines
-        words = [installed("setpriv"), "--pdeathsig=KILL", PROGRAMS / name, *options]
+        words = [installed("setpriv"), "--pdeathsig=KILL", PROGRAMS / program, *options]
         with (self.folder / f"{name}.log").open("w") as log:
             process = running(*words, cwd=self.folder, env=self.environment, stdout=log, stderr=log)
             self.processes[name] = self.cleanup.enter_context(process)
@@ -111,10 +117,11 @@ class ControlPlane:
         self.start(*self.command_lines["kube-apiserver"])
         self.wait_for_api_server()
 
-    def config_of(self, namespace, account):
+    def config_of(self, namespace, account, token=None):
         """Write a kubeconfig with the rights of a service account, and return its path."""
         config = json.loads((self.folder / "config").read_text())
-        config["users"][0]["user"]["token"] = self.kubectl(f"create token -n {namespace} {account}").strip()
+        token = token or self.kubectl(f"create token -n {namespace} {account}").strip()
+        config["users"][0]["user"]["token"] = token
         path = self.folder / f"config-{account}"
         path.write_text(json.dumps(config))
         return path
@@ -189,6 +196,7 @@ class ControlPlane:
 
     def carry_out(self, commands):
         """Run shell commands as a user would paste them, while the nodes do their part."""
-        with running("/bin/sh", "-ec", "\n".join(commands), env=self.environment) as shell:
+        environment = self.environment | {"PATH": f"{PROGRAMS}:{os.defpath}"}
+        with running("/bin/sh", "-ec", "\n".join(commands), env=environment) as shell:
             self.wait(lambda: not self.act_as_kubelets(self.pods()) and shell.poll() is not None)
             assert shell.returncode == 0
