@@ -49,7 +49,7 @@ install -Dm644 -t "$tree/etc/cell-manager" deploy/cell.toml deploy/replica.env d
 mkdir -p "$docs"
 cp -r examples "$docs"
 install -m644 -t "$docs" deploy/borglet-init.apparmor
-cp -r deploy/prometheus deploy/grafana "$docs"
+cp -r deploy/prometheus deploy/grafana deploy/kubernetes "$docs"
 scripts/licences.sh "${programs[@]}" >"$docs/copyright"
 gzip -9nc "$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html" >"$docs/rust-library.html.gz"
 tar -C "$work" --sort=name --mtime="@$SOURCE_DATE_EPOCH" --owner=0 --group=0 --numeric-owner -c "$name" |
