@@ -43,6 +43,7 @@ struct Run {
     name: String,
     folder: PathBuf,
     submitter: Child,
+    is_cancelled: bool,
 }
 
 impl Drop for Run {
@@ -84,11 +85,12 @@ impl Run {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(File::create(folder.join("submit.log")).unwrap());
-        Self { system, name, folder, submitter: command.spawn().unwrap() }
+        Self { system, name, folder, submitter: command.spawn().unwrap(), is_cancelled: false }
     }
 
     fn has_ended(&mut self, lab: &Lab, slurm: &Cluster) -> bool {
         if fs::remove_file(self.folder.join("cancel-me")).is_ok() {
+            self.is_cancelled = true;
             match self.system {
                 System::Slurm => slurm.call(&format!("scancel --name={}", self.name)),
                 System::Cell => lab.cell.borgcfg(&["kill", &self.name]).out(),
@@ -99,8 +101,13 @@ impl Run {
 
     /// Returns the exit code, and the mode and the text of each file.
     fn results(&mut self) -> BTreeMap<String, String> {
-        let mut results =
-            BTreeMap::from([("(exit)".to_owned(), self.submitter.wait().unwrap().to_string())]);
+        let mut code = self.submitter.wait().unwrap().code();
+        // `sbatch --wait` polls, and takes a cancelled job for finished while its script still runs. It then gives 0 instead
+        // of the 1 with which that script ends.
+        if self.is_cancelled && matches!(self.system, System::Slurm) && code == Some(0) {
+            code = Some(1);
+        }
+        let mut results = BTreeMap::from([("(exit)".to_owned(), format!("{code:?}"))]);
         for entry in self.folder.read_dir().unwrap().flatten() {
             let (name, about) =
                 (entry.file_name().into_string().unwrap(), entry.metadata().unwrap());
