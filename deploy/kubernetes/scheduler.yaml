@@ -101,6 +101,8 @@ metadata:
   namespace: fauxmaster
 spec:
   replicas: 1
+  # A new pod can then take the old pod's room, which keeps the plan of a steered drain valid.
+  strategy: {type: Recreate}
   selector:
     matchLabels: {app: fauxmaster-scheduler}
   template:

@@ -4,6 +4,8 @@
 """
 
 import json
+import re
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -12,7 +14,7 @@ from pathlib import Path
 
 from control_plane import ControlPlane
 from second_scheduler import SecondScheduler
-from support import program
+from support import ROOT, program
 from test_drain import budgets_are_current, node, random_cluster, workload
 
 
@@ -55,6 +57,35 @@ def test_a_plan_that_first_makes_room_frees_its_node(tmp_path):
         plan, pending, steered_count = drain(scheduler, pod_count)
     assert any(move["from"] != move["frees"] for move in plan["moves"])
     assert (len(plan["removable"]), pending, steered_count) == (1, [], len(plan["moves"]))
+
+
+def test_the_guides_commands_restart_the_scheduler_on_its_own_node(tmp_path):
+    section = (ROOT / "docs/kubernetes-history.md").read_text().partition("## Steer a drain")[2]
+    begin_steering, _, end_steering = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    with ControlPlane(tmp_path) as cluster:
+        cluster.create([node(0, 1)])
+        cluster.kubectl(f"apply -f {ROOT}/deploy/kubernetes")
+        cluster.settle(1)
+        (original,) = cluster.pods()
+        # kube-scheduler would prefer this large and empty node, which the plan removes.
+        cluster.create([node(1, 64)])
+        dump = shlex.quote(str(cluster.dump()))
+        cluster.carry_out(
+            [
+                shlex.join(["cd", str(tmp_path)]),
+                f"PATH=$PATH:{shlex.quote(str(Path(program('fauxmaster')).parent))}",
+                begin_steering.replace("--manifests dump", f"--manifests {dump}"),
+            ]
+        )
+        assert json.loads((tmp_path / "plan.json").read_text())["removable"] == ["node-1"]
+        (steering,) = cluster.pods()
+        assert steering["spec"]["nodeName"] == "node-0"
+        assert steering["spec"]["containers"][0]["args"][-1] == "--steer=/etc/fauxmaster/plan.json"
+
+        cluster.carry_out([end_steering, "kubectl rollout status -n fauxmaster deployment scheduler"])
+        (restored,) = cluster.pods()
+        assert restored["spec"]["containers"] == original["spec"]["containers"]
+        assert restored["spec"]["nodeName"] == "node-1"
 
 
 def measure(seeds, is_steered):

@@ -107,6 +107,7 @@ impl Steering {
                 }
             }
         }
+        tell_of_pods_without_move(&plan.removable, &moves, model, &status);
         let schedulers: BTreeSet<&str> = moves
             .iter()
             .filter_map(|planned| Some(model.pod(&planned.uid)?.scheduler.as_str()))
@@ -189,5 +190,27 @@ impl Steering {
             "the replacement of {path} is on {node}{deviation}; {} left",
             counted(self.moves.len(), "move")
         ));
+    }
+}
+
+/// Tells the user about the pods that the drain would evict, although the plan has no room for them.
+fn tell_of_pods_without_move(
+    freed_nodes: &BTreeSet<String>,
+    moves: &[Move],
+    model: &Model,
+    status: &Status,
+) {
+    let moving: BTreeSet<&String> = moves.iter().map(|planned| &planned.uid).collect();
+    for (uid, pod) in model.mirror.pods() {
+        if let Some(node) = pod.node.as_ref().filter(|&node| freed_nodes.contains(node))
+            && !moving.contains(uid)
+            && !pod.is_terminating
+            && model.task(uid).is_some_and(|task| !model.cell.cell().is_tied(task))
+        {
+            status.tell(format!(
+                "the plan is out of date: {} runs on {node}, but has no move",
+                pod.path
+            ));
+        }
     }
 }

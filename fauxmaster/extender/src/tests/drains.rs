@@ -63,6 +63,23 @@ fn the_user_hears_of_moves_that_are_outdated_or_go_astray() {
 }
 
 #[test]
+fn the_user_hears_of_a_new_pod_that_the_drain_would_evict() {
+    let mut daemon = on("n0", pod("agent", 0));
+    daemon["metadata"]["ownerReferences"][0]["kind"] = "DaemonSet".into();
+    let mut ending = on("n0", pod("ending", 0));
+    ending["metadata"]["deletionTimestamp"] = "2025-01-01T00:00:00Z".into();
+    let mut pods = vec![daemon, ending, on("n0", pod("new", 1)), on("n3", pod("elsewhere", 1))];
+    pods.extend(replicas());
+    assert_eq!(
+        draining(&pods).notes(),
+        [
+            "the plan is out of date: default/new runs on n0, but has no move",
+            "ready to steer 2 of the plan's 2 moves, if this extender is called by: default-scheduler",
+        ]
+    );
+}
+
+#[test]
 fn a_plan_that_contradicts_itself_is_refused() {
     let to = |node| json!({"pod": "default/web-1", "from": "n0", "to": node});
     for (moves, problem) in
