@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use crate::object::Object;
 use crate::{Change, Resource, Update, login};
 
 /// The objects in one page of a list, as with `kubectl`.
@@ -37,7 +38,7 @@ const RENEWAL_MAX: Duration = Duration::from_secs(2);
 #[derive(Deserialize)]
 struct Page {
     metadata: ListMeta,
-    items: Option<Vec<Value>>,
+    items: Option<Vec<Object>>,
 }
 
 pub(crate) struct Follower {
@@ -131,7 +132,7 @@ impl Follower {
         loop {
             let page: Page =
                 within(SILENCE_MAX, self.client.request(self.request().list(&parameters)?)).await?;
-            for object in page.items.unwrap_or_default() {
+            for Object(object) in page.items.unwrap_or_default() {
                 self.send(Change::Seen(object))?;
             }
             parameters.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
@@ -153,7 +154,7 @@ impl Follower {
         self.version = Some(version);
         let patience = if self.is_watching { RENEWAL_MAX } else { SILENCE_MAX };
         let mut events =
-            pin!(within(patience, self.client.request_events::<Value>(request)).await?);
+            pin!(within(patience, self.client.request_events::<Object>(request)).await?);
         let mut is_accepted = false;
         loop {
             let event =
@@ -177,15 +178,15 @@ impl Follower {
         }
     }
 
-    fn follow(&mut self, event: Option<WatchEvent<Value>>) -> anyhow::Result<()> {
+    fn follow(&mut self, event: Option<WatchEvent<Object>>) -> anyhow::Result<()> {
         let version_of =
             |object: &Value| object["metadata"]["resourceVersion"].as_str().map(str::to_owned);
         match event {
-            Some(WatchEvent::Added(object) | WatchEvent::Modified(object)) => {
+            Some(WatchEvent::Added(Object(object)) | WatchEvent::Modified(Object(object))) => {
                 self.version = version_of(&object);
                 self.send(Change::Seen(object))?;
             }
-            Some(WatchEvent::Deleted(object)) => {
+            Some(WatchEvent::Deleted(Object(object))) => {
                 self.version = version_of(&object);
                 self.send(Change::Deleted(object))?;
             }

@@ -3,9 +3,11 @@
 //! - This file finds the cluster as `kubectl` does, and runs the watches on a thread of their own.
 //! - `login`: kubeconfigs and credentials.
 //! - `follow`: the list and the watch of one kind, and how they recover.
+//! - `object`: parsing an object.
 
 mod follow;
 mod login;
+mod object;
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, sync_channel};

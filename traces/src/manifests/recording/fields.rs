@@ -293,6 +293,9 @@ impl Redaction {
     }
 
     fn key(&self, key: &str) -> String {
+        if self.salt.is_none() {
+            return key.to_owned();
+        }
         let role = key.strip_prefix("node-role.kubernetes.io/");
         let is_known = has_public_values(key)
             || [HOSTNAME, NODE_NAME_FIELD, NAMESPACE_NAME, "type"].contains(&key)
