@@ -29,7 +29,7 @@ struct Tracked {
 
 struct Choice {
     node: String,
-    time: Instant,
+    expiry: Instant,
 }
 
 pub(crate) struct Model {
@@ -110,15 +110,18 @@ impl Model {
 
     /// Counts a waiting pod on the node that was chosen for it.
     pub(crate) fn assume(&mut self, uid: &str, node: &str) {
-        self.choices.insert(uid.to_owned(), Choice { node: node.to_owned(), time: Instant::now() });
+        self.choices.insert(
+            uid.to_owned(),
+            Choice { node: node.to_owned(), expiry: Instant::now() + CHOICE_LIFETIME },
+        );
         self.describe(uid);
     }
 
     /// Brings everything up to date for a decision about a pod. An earlier choice for this pod has evidently failed.
     pub(crate) fn prepare(&mut self, uid: &str) {
         self.choices.remove(uid);
-        let expired =
-            self.choices.extract_if(.., |_, choice| choice.time.elapsed() > CHOICE_LIFETIME);
+        let present = Instant::now();
+        let expired = self.choices.extract_if(.., |_, choice| choice.expiry < present);
         for (other, _) in Vec::from_iter(expired) {
             self.describe(&other);
         }

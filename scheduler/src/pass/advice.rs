@@ -13,12 +13,17 @@ impl Pass<'_, '_> {
         let class = self.class_of(task);
         self.follow_job(class, task);
         self.prepare_shapes(task);
+        // A key says both whether the task fits and how well, so the rules are checked only once.
+        let keys =
+            Vec::from_iter((0..self.snapshot.machine_count()).map(|row| self.key(class, row)));
+        let feasible_rows = (0..).zip(&keys).filter_map(|(row, &key)| (key != 0).then_some(row));
         let (rows, withheld): (Vec<u32>, Vec<u32>) =
-            self.feasible_rows(class).into_iter().partition(|&row| is_offered[row as usize]);
+            feasible_rows.partition(|&row| is_offered[row as usize]);
+        let by_keys = || rows.iter().map(|&row| score_of(keys[row as usize])).collect();
 
         let scores = match self.traits.judge.clone() {
             Some(judge) => desk::scores(self, &*judge, class, task, &rows).unwrap_or_default(),
-            None => self.own_scores(class, task, &rows),
+            None => self.scores_by_shapes(class, task, &rows).unwrap_or_else(by_keys),
         };
         let scores =
             rows.iter().zip(scores).map(|(&row, score)| ScoredRow { row: row as usize, score });

@@ -107,8 +107,9 @@ impl Learner {
         if row == self.rooms.len() {
             self.rooms.push(room);
             self.machines.push(Machine::default());
+        } else {
+            self.count_machine(row, -1);
         }
-        self.count_machine(row, -1);
         let HostView { free: [cpu, ram, disk, gpu], capacity, .. } = HostView::of(hosts, row);
         let devices = Devices::of(&host.gpus);
         let resource_count = capacity.iter().filter(|it| **it > 0.0).count() as f64;
@@ -139,9 +140,17 @@ impl Learner {
         }
     }
 
-    fn count_machine(&mut self, row: usize, sign: i64) {
-        let Machine { free, slots, is_empty, .. } = &self.machines[row];
+    fn count_slots(&mut self, row: usize, sign: i64) {
+        let slots = &self.machines[row].slots;
         (0..SHAPE_COUNT).for_each(|at| self.slots[at] += sign * parts(slots[at].into()));
+    }
+
+    fn count_machine(&mut self, row: usize, sign: i64) {
+        // The slots are counted from scratch once there are typical shapes.
+        if !self.points.is_empty() {
+            self.count_slots(row, sign);
+        }
+        let Machine { free, is_empty, .. } = &self.machines[row];
         for (position, at) in SUMMED.into_iter().enumerate() {
             let change = sign * parts(free[at].max(0.0) * self.scale.per_unit[at]);
             self.room[position] += change;
@@ -228,13 +237,13 @@ impl Learner {
         self.counter =
             if self.parts.is_some() { Counter::with_depth(&shapes) } else { Counter::of(&shapes) };
         self.recount_recent();
+        self.slots = [0; SHAPE_COUNT];
         for row in 0..self.machines.len() {
-            self.count_machine(row, -1);
             let Machine { free, devices, slots, .. } = &mut self.machines[row];
             if !self.rooms[row].free_cpu.is_nan() {
                 *slots = self.counter.slots(|at| free[at], devices);
             }
-            self.count_machine(row, 1);
+            self.count_slots(row, 1);
         }
         self.wanted = [0; SHAPE_COUNT];
         for (shape, &count) in &self.waiting_shapes {

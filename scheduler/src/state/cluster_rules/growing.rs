@@ -50,7 +50,9 @@ impl Occupancy {
 
         let with_rules = templates_concerning(&fixed.cluster, template);
         fixed.tallies = Tallies::of(&mut fixed.cluster, &with_rules);
-        fixed.soft_rules = OnceLock::from(soft::Rules::of(&mut fixed.cluster, &with_rules));
+        let known_nodes = fixed.soft_rules.get().map(|earlier| earlier.nodes);
+        let nodes = known_nodes.unwrap_or_else(|| soft::NodeSummary::of(&fixed.cluster));
+        fixed.soft_rules = OnceLock::from(soft::Rules::of(&mut fixed.cluster, &with_rules, nodes));
         rules.counts = rules.fixed.tallies.empty();
         for (row, host) in self.hosts.iter().enumerate() {
             for &placed in &host.tasks {

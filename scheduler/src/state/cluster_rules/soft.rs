@@ -36,9 +36,28 @@ enum Kind {
 pub(super) struct Rules {
     tallies: Tallies,
     of_template: Vec<Vec<Rule>>,
+    pub nodes: NodeSummary,
+}
+
+/// What the soft rules need to know about all nodes together.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NodeSummary {
     has_soft_taints: bool,
     /// At least 1.
     zone_count: i64,
+}
+
+impl NodeSummary {
+    pub(super) fn of(cluster: &Cluster) -> Self {
+        let nodes = 0..cluster.node_count();
+        let zones: BTreeSet<&str> =
+            nodes.clone().filter_map(|node| cluster.label(node, ZONE)).collect();
+        let mut taints = nodes.flat_map(|node| &cluster.node(node).taints);
+        Self {
+            has_soft_taints: taints.any(|taint| taint.effect == TaintEffect::PreferNoSchedule),
+            zone_count: i64::try_from(zones.len()).unwrap_or(i64::MAX).max(1),
+        }
+    }
 }
 
 fn states_key(pod: &Pod, constraint: &SpreadConstraint) -> bool {
@@ -61,16 +80,16 @@ fn soft_spread(profile: &Profile, pod: &Pod) -> Vec<SpreadConstraint> {
 
 impl Rules {
     /// Makes the rules that some templates state.
-    pub(super) fn of(cluster: &mut Cluster, with_rules: &[TemplateIndex]) -> Self {
+    pub(super) fn of(
+        cluster: &mut Cluster,
+        with_rules: &[TemplateIndex],
+        nodes: NodeSummary,
+    ) -> Self {
         let profile = Profile::v1_36();
-        let mut taints = (0..cluster.node_count()).flat_map(|node| &cluster.node(node).taints);
-        let zones: BTreeSet<&str> =
-            (0..cluster.node_count()).filter_map(|node| cluster.label(node, ZONE)).collect();
         let mut rules = Self {
-            zone_count: i64::try_from(zones.len()).unwrap_or(i64::MAX).max(1),
             tallies: Tallies::new(cluster.templates.len()),
             of_template: vec![Vec::new(); cluster.templates.len()],
-            has_soft_taints: taints.any(|taint| taint.effect == TaintEffect::PreferNoSchedule),
+            nodes,
         };
 
         // The pods of a StatefulSet differ in their labels, but share the tallies of their rules.
@@ -163,7 +182,11 @@ impl ClusterRules {
     fn soft_rules(&self) -> &Rules {
         let cluster = &self.fixed.cluster;
         self.fixed.soft_rules.get_or_init(|| {
-            Rules::of(&mut cluster.clone(), &Vec::from_iter(0..cluster.templates.len()))
+            Rules::of(
+                &mut cluster.clone(),
+                &Vec::from_iter(0..cluster.templates.len()),
+                NodeSummary::of(cluster),
+            )
         })
     }
 
@@ -171,7 +194,7 @@ impl ClusterRules {
     pub(crate) fn has_stated_preferences(&self, task: TaskId) -> bool {
         let template = self.template(task);
         let rules = self.soft_rules();
-        rules.has_soft_taints
+        rules.nodes.has_soft_taints
             || !self.fixed.cluster.templates[template].pod.node_affinity.preferred.is_empty()
             || rules.of_template[template]
                 .iter()
@@ -220,7 +243,7 @@ impl SoftCounts {
             match kind {
                 Kind::DefaultSpread { is_by_node: true } => verdict.on_node = count,
                 Kind::DefaultSpread { is_by_node: false } => {
-                    verdict.in_zone = (count - counts.total / rules.zone_count).max(0);
+                    verdict.in_zone = (count - counts.total / rules.nodes.zone_count).max(0);
                     zones = Some(counts);
                 }
                 // As in Kubernetes, a node without the label is the last choice.
@@ -242,7 +265,7 @@ impl SoftCounts {
         verdict.crowded += crowded_weight as f32 / heaviest as f32;
         verdict.in_worst_zone = zones
             .filter(|_| verdict.on_node > 0)
-            .map_or(0, |counts| counts.highest() - counts.total / rules.zone_count);
+            .map_or(0, |counts| counts.highest() - counts.total / rules.nodes.zone_count);
 
         let pod = &cluster.fixed.cluster.templates[template].pod;
         let node = cluster.fixed.cluster.node(node);
@@ -252,7 +275,7 @@ impl SoftCounts {
                 - node_affinity::raw_score(&NodeAffinity::default(), pod, node);
             verdict.missed += missed as f32 / heaviest.max(1) as f32;
         }
-        if rules.has_soft_taints {
+        if rules.nodes.has_soft_taints {
             verdict.missed += TAINT_WEIGHT * taint_toleration::raw_score(pod, node) as f32;
         }
         verdict
