@@ -94,6 +94,19 @@ data:
         ignorable: true
         httpTimeout: 2s
 ---
+# Some clusters, such as GKE's, admit pods of a system priority class only in a namespace that has a quota for them.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: critical-pods
+  namespace: fauxmaster
+spec:
+  # The spare room is for replacements, because a pod on a lost node still counts.
+  hard: {pods: "10"}
+  scopeSelector:
+    matchExpressions:
+      - {scopeName: PriorityClass, operator: In, values: [system-cluster-critical]}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -112,6 +125,8 @@ spec:
         # This also keeps the pod's node out of the plans of `fauxmaster removable`.
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
     spec:
+      # This is above every class that a user can create. Otherwise, the scheduler could preempt its own pod.
+      priorityClassName: system-cluster-critical
       serviceAccountName: scheduler
       automountServiceAccountToken: false
       securityContext:
@@ -122,7 +137,8 @@ spec:
       containers:
         - name: extender
           # Build deploy/Containerfile, and push the image to where your nodes can pull it.
-          image: localhost/cell-manager:0.5
+          image: localhost/cell-manager
+          imagePullPolicy: IfNotPresent
           command: [tini, --, fauxmaster]
           args: [kube, serve, --policy=shape-fit-2, "--monitor=0.0.0.0:7181"]
           ports:

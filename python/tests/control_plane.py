@@ -24,6 +24,22 @@ PROGRAMS = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "c
 # Without the controller of the nodes' life cycle, nodes need no heartbeats.
 CONTROLLERS = "deployment,replicaset,statefulset,daemonset,job,disruption,serviceaccount-token"
 DUMPED_KINDS = "nodes,pods,deployments,replicasets,statefulsets,daemonsets,jobs,pdb,pv,pvc,csinodes"
+# As on GKE, a pod of a system priority class needs a quota in its namespace.
+ADMISSION = """
+apiVersion: apiserver.config.k8s.io/v1
+kind: AdmissionConfiguration
+plugins:
+  - name: ResourceQuota
+    configuration:
+      apiVersion: apiserver.config.k8s.io/v1
+      kind: ResourceQuotaConfiguration
+      limitedResources:
+        - resource: pods
+          matchScopes:
+            - scopeName: PriorityClass
+              operator: In
+              values: [system-cluster-critical, system-node-critical]
+"""
 
 
 def free_ports(count):
@@ -52,6 +68,7 @@ class ControlPlane:
             client_port, peer_port, api_port = free_ports(3)
             self.url = f"https://127.0.0.1:{api_port}"
             self.write_credentials()
+            (self.folder / "admission.yaml").write_text(ADMISSION)
             store, peers = (f"http://127.0.0.1:{port}" for port in (client_port, peer_port))
             self.start(
                 "etcd --unsafe-no-fsync",
@@ -65,6 +82,7 @@ class ControlPlane:
                 "--service-account-key-file=cert --service-account-signing-key-file=key",
                 f"--service-account-issuer={self.url} --authorization-mode=RBAC",
                 "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
+                "--admission-control-config-file=admission.yaml",
             )
             self.wait_for_api_server()
             as_client = "--kubeconfig=config --secure-port=0 --leader-elect=false --kube-api-qps=500"

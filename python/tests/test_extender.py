@@ -12,8 +12,8 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-from control_plane import ControlPlane
-from second_scheduler import SecondScheduler
+from control_plane import ControlPlane, condition
+from second_scheduler import NAMESPACE, SecondScheduler
 from support import fetch, installed, program, running
 from test_drain import ZONE, node
 
@@ -36,6 +36,18 @@ def deployed(tmp_path_factory):
 def scheduler(deployed):
     yield deployed
     deployed.cluster.kubectl("delete pods --all --force")
+
+
+@pytest.fixture
+def own_pod(scheduler):
+    """Run the Deployment's pod, which otherwise takes no room in these tests, and return its name."""
+    cluster = scheduler.cluster
+    cluster.kubectl("scale -n fauxmaster deployment scheduler --replicas=1")
+    cluster.settle(1)
+    yield cluster.pods()[0]["metadata"]["name"]
+    cluster.kubectl("delete pods --all --force")
+    cluster.kubectl("scale -n fauxmaster deployment scheduler --replicas=0")
+    cluster.settle(0)
 
 
 def pod(name, cpu=1, labels=None, **spec):
@@ -185,6 +197,28 @@ def test_the_victims_hook_overrules_the_choice_of_fewest_victims(scheduler):
             "node-2"
         ]
     assert result.result()["preempted"] >= 1
+
+
+def test_the_scheduler_does_not_preempt_its_own_pod(scheduler, own_pod):
+    cluster = scheduler.cluster
+    cluster.kubectl("create priorityclass maximum --value=1000000000")
+
+    def workload(name, cpu):
+        return pod(name, cpu, priorityClassName="maximum")
+
+    with scheduler.extender():
+        # Each node then has 400 millicores left, of which the scheduler's pod takes 200 on its node.
+        place(scheduler, *(workload(f"large-{number}", "3800m") for number in range(6)))
+        place(scheduler, workload("small-0", "250m"), workload("small-1", "250m"))
+        cluster.create([workload("small-2", "250m")])
+        path = "/api/v1/namespaces/default/pods/small-2"
+        cluster.wait(lambda: condition(cluster.call(path), "PodScheduled"))
+
+    # A preemption nominates a node together with this condition, but may evict its victims later.
+    last = cluster.call(path)
+    assert condition(last, "PodScheduled")["reason"] == "Unschedulable"
+    assert "nominatedNodeName" not in last["status"]
+    assert "deletionTimestamp" not in cluster.call(f"{NAMESPACE}/pods/{own_pod}")["metadata"]
 
 
 @pytest.mark.parametrize("name", ["default-scheduler", "fauxmaster"])
