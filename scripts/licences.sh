@@ -16,6 +16,7 @@ crates=$(cargo tree --locked --edges normal,no-proc-macro --prefix none --format
 
 # Prints the texts that come with a crate, also those of C and C++ libraries inside it.
 texts_of() {
+    compgen -G "$sources/*/$1" >/dev/null || return 0
     find "$sources"/*/"$1" -type f \( -iname 'licen[cs]e*' -o -iname 'notice*' -o -iname 'unlicense*' \) |
         LC_ALL=C sort
 }
@@ -49,7 +50,7 @@ This is cell-manager. Its own code is under the Apache License 2.0.
 
 The programs fauxmaster, experiments, optimizer and loadgen contain a trace of Google's:
 
-$(sed -n '/^## Attribution/,/^## What is odd/{/^#/d;p}' traces/data/google-2011-t0/README.md)
+$(sed -n '/^## Attribution/,/^## Known anomalies/{/^#/d;p}' traces/data/google-2011-t0/README.md)
 
 experiments contains the font DejaVu Sans Condensed, whose licence is among those of the library dejavu.
 
