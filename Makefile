@@ -127,6 +127,11 @@ PACKAGE = $(wildcard out/package/*)
 test-package: ## install packages on a bare Debian and start a cell there: make test-package PACKAGE=FILE
 	scripts/test-package.sh $(PACKAGE)
 
+.PHONY: wheel
+wheel: ## make a wheel of the Python package, which installs without Rust: out/wheel
+	@scripts/setup.sh wheel
+	scripts/wheel.sh out/wheel
+
 .PHONY: check
 check: ## format, clippy and the tests of the crates that differ from HEAD, or from BASE=COMMIT
 	@scripts/check.py $(BASE)

@@ -5,6 +5,7 @@
 #        scripts/setup.sh optimizer   also for the optimizer's solver, which is written in C++
 #        scripts/setup.sh master      also for the master's storage (RocksDB), also written in C++
 #        scripts/setup.sh package     for all programs, and for packages of them
+#        scripts/setup.sh wheel       also Python, for a wheel of the Python package
 #        scripts/setup.sh lint        like optimizer, with rustfmt and clippy
 #        scripts/setup.sh docs        also mdBook, in a cache
 #        scripts/setup.sh test        like optimizer, with the programs that tests run, such as runc and Slurm,
@@ -191,6 +192,15 @@ if [[ ${1:-} =~ ^(docs|test)$ ]] && ! has_mdbook && ! install_from_conda_forge m
     else
         echo "set-up: skipping the test of the book: \`make docs\` installs mdBook" >&2
     fi
+fi
+
+has_python() { python3 -c 'import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; }
+if [[ ${1:-} == wheel ]] && ! has_python; then
+    if can_install; then
+        echo "set-up: installing python3-venv"
+        install python3-venv || missing "apt-get could not install python3-venv"
+    fi
+    has_python || missing "a wheel needs Python 3.11 or newer as \`python3\`, with venv: on Debian or Ubuntu \`sudo apt-get install python3-venv\`"
 fi
 
 if [[ ${1:-} == lint ]]; then
