@@ -4,6 +4,7 @@ use fauxmaster::metrics::distinct;
 
 use super::options::Known;
 use super::plan::Planned;
+use super::variables::caption_shows_level;
 use crate::number::share;
 
 /// Puts the values of these configurations in the place of `${OPTION}`, `${OPTION.PART}` and `${FACTOR}`. Anything
@@ -38,11 +39,13 @@ fn values(
 ) -> Option<Vec<String>> {
     let (name, is_percent) = name.strip_suffix('%').map_or((name, false), |it| (it, true));
     let (name, part) = name.split_once('.').map_or((name, None), |it| (it.0, Some(it.1)));
+    let factor = study.design.factor(name, "").ok();
+    let shows_level = factor
+        .is_some_and(|factor| caption_shows_level(&study.study, &study.design.factors[factor]));
     let one = |&configuration: &usize| {
-        let level = || {
-            Some(study.design.level(configuration, study.design.factor(name, "").ok()?).to_owned())
-        };
-        let whole = known.value(name, &study.requests[configuration].arguments).or_else(level)?;
+        let level = || Some(study.design.level(configuration, factor?).to_owned());
+        let of_option = known.value(name, &study.requests[configuration].arguments);
+        let whole = of_option.filter(|_| !shows_level).or_else(level)?;
         let value = match part {
             Some(part) => {
                 whole.split(',').find_map(|it| it.strip_prefix(part)?.strip_prefix('='))?

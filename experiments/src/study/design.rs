@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::code::parameter_name;
 use super::file::{Map, Mistake, Quick, Seeds, Study, hint, mistake};
 use super::options::{Known, written};
+use super::variables::is_only_variable;
 
 /// Most runs of a study. Our limit, so that a slip of the pen does not fill the memory.
 const RUNS_MAX: u64 = 1_000_000;
@@ -23,6 +24,9 @@ const RESERVED: [&str; 10] =
 pub(super) struct Factor {
     pub name: String,
     pub levels: Vec<String>,
+    /// Whether the factor is only a variable, although an option has its name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hides_option: bool,
 }
 
 /// What is run and compared.
@@ -64,10 +68,6 @@ fn label(value: &Value) -> String {
     written(value).unwrap_or_else(|| "default".to_owned())
 }
 
-fn placeholder(factor: &str) -> String {
-    format!("${{{factor}}}")
-}
-
 /// Returns the design, and the options of each configuration.
 pub(super) fn design(
     study: &Study,
@@ -101,9 +101,11 @@ pub(super) fn design(
             Some(levels) => (format!("quick.vary.{name}"), levels),
             None => (format!("vary.{name}"), levels),
         };
+        let hides_option =
+            levels.is_array() && known.find(name).is_some() && is_only_variable(study, name);
         let (levels, of_levels) =
             levels_of(study, name, levels, &field, known)?.into_iter().unzip();
-        factors.push(Factor { name: name.clone(), levels });
+        factors.push(Factor { name: name.clone(), levels, hides_option });
         sets.push(of_levels);
     }
     let seeds = match &quick.seeds {
@@ -195,16 +197,11 @@ fn levels_of(
     field: &str,
     known: &Known,
 ) -> Result<Vec<(String, Vec<Setting>)>, Mistake> {
-    let option = setting_name(name, known);
-    let is_used = || {
-        let quick = study.quick.iter().flat_map(|it| [&it.options, &it.vary]);
-        let mut values =
-            [&study.options, &study.vary].into_iter().chain(quick).flat_map(Map::values);
-        values.any(|value| value.to_string().contains(&placeholder(name)))
-    };
+    let is_only_variable = is_only_variable(study, name);
+    let option = setting_name(name, known).filter(|_| !is_only_variable);
     let mut all = Vec::new();
     match levels {
-        Value::Array(_) if option.is_none() && !is_used() => {
+        Value::Array(_) if option.is_none() && !is_only_variable => {
             return mistake(field, known.unknown(name));
         }
         _ if RESERVED.contains(&name) => {
@@ -401,7 +398,7 @@ impl Design {
 
     /// Names a level for people: with its factor, unless it speaks for itself.
     pub(super) fn spoken(&self, factor: usize, level: usize) -> String {
-        let Factor { name, levels } = &self.factors[factor];
+        let Factor { name, levels, .. } = &self.factors[factor];
         if is_bare(&levels[level]) {
             format!("{name} {}", levels[level])
         } else {

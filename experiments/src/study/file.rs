@@ -10,6 +10,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::variables::Release;
+
 /// Names with values, in the order of the file.
 pub(super) type Map = serde_json::Map<String, Value>;
 
@@ -63,6 +65,9 @@ pub(super) struct Study {
     pub notes: Option<Notes>,
     /// Settings that `--quick` overrides to run a smaller version of the study.
     pub quick: Option<Quick>,
+    /// The last release whose options a variable of the same name sets.
+    #[serde(skip)]
+    pub read_as: Release,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,8 +6,10 @@
 //!
 //! - `file`, `schema` and `options`: the format.
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
+//!   `variables`: whether a factor that is used as `${NAME}` also sets an option.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
+//!   `turns`: the order in which a host passes on what that code collects.
 //! - `runner`: does the runs of studies and of presets. `bundle`, `submission` and `on_cell`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words.
@@ -41,6 +43,8 @@ mod store;
 mod submission;
 mod table;
 mod traps;
+mod turns;
+mod variables;
 mod verify;
 mod view;
 pub(crate) mod why;
@@ -58,7 +62,7 @@ pub use self::file::Source;
 pub use self::host::{Host, WithPolicy};
 use self::inputs::{Copies, Input};
 use self::lab::Lab;
-use self::plan::{PLAN, Plan, Planned, VERSION};
+use self::plan::{PLAN, Plan, VERSION};
 use self::reads::ToDo;
 use self::report::{Files, Manifest};
 use self::results::Records;
@@ -189,9 +193,8 @@ pub(crate) fn run_all(
     let engine = EngineArgs::from(args);
     engine.check(!args.dry_run)?;
     let (lab, store) = (Lab::new(host, &args.out)?, Store { folder: args.out.clone() });
-    let studies = sources
-        .iter()
-        .map(|(prefix, source)| Planned::new(prefix.clone(), source, args.quick, &lab));
+    let studies =
+        sources.iter().map(|(prefix, source)| variables::plan(prefix, source, args.quick, &lab));
     let studies = studies.collect::<anyhow::Result<_>>()?;
     let inputs = lab
         .files()
@@ -213,7 +216,8 @@ pub(crate) fn run_all(
     let jobs = plan.jobs();
     let to_do = ToDo::of(&jobs, &store);
     to_do.notes().for_each(|note| host.note(&note));
-    let ToDo { missing, outdated } = to_do;
+    let ToDo { missing, outdated, .. } = to_do;
+    lab.number_runs(&missing);
     let earlier = Plan::read(&args.out).ok();
     let mut status = Status {
         run_count: jobs.len(),

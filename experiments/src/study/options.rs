@@ -33,7 +33,10 @@ pub(super) fn written(value: &Value) -> Option<String> {
 
 impl Known {
     pub(super) fn of(run: Run) -> Self {
-        let mut parser = run.command().parser();
+        Self::with_parser(run, run.command().parser())
+    }
+
+    pub(super) fn with_parser(run: Run, mut parser: clap::Command) -> Self {
         parser.build();
         Self { run, parser }
     }
@@ -115,7 +118,12 @@ impl Known {
             Value::Bool(is_on) if may_be_bare => {
                 Ok(is_on.then(|| format!("--{long}")).into_iter().collect())
             }
-            _ if !arg.get_action().takes_values() => mistake(field, "expected true or false"),
+            // A flag that is set to `${NAME}` gets the level as text.
+            _ if !arg.get_action().takes_values() => match value.as_str() {
+                Some("true") => Ok(vec![format!("--{long}")]),
+                Some("false") => Ok(Vec::new()),
+                _ => mistake(field, "expected true or false"),
+            },
             Value::Array(items) if repeats(arg) => items.iter().map(one).collect(),
             Value::Array(_) => mistake(field, "expected one value; several belong under `vary`"),
             Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Object(_) => {
