@@ -319,7 +319,8 @@ def test_collected_results_reach_the_script_while_other_state_stays_private(proj
         }
     )
     policy = project.policy("import helper", "helper.sign()")
-    study = project.study(policy, seeds=2, with_inputs=True)
+    with pytest.warns(UserWarning, match="helper.SIGNS in a way that cannot be passed on"):
+        study = project.study(policy, seeds=2, with_inputs=True)
     assert last_value(study) == LONG_FIRST
     assert sys.modules["helper"].SEEN and sys.modules["helper"].SIGNS == [-1]
     in_new_process = project.policy("import helper", "helper.sign()")
@@ -328,7 +329,7 @@ def test_collected_results_reach_the_script_while_other_state_stays_private(proj
     assert fm.verify("out")
 
 
-@pytest.mark.filterwarnings("ignore:.*differs from a fresh import")
+@pytest.mark.filterwarnings("ignore:.*differs from a fresh import", "ignore:several runs have set")
 def test_a_variable_that_only_looks_write_only_keeps_its_aliases_and_stays_in_the_key(project):
     project.write(
         {
