@@ -273,7 +273,7 @@ fn run(config: Config) -> anyhow::Result<Ending> {
         planners: to_planners,
         checkpoints: to_checkpoints,
         known,
-        settings: Some(settings),
+        settings,
         metrics: Arc::clone(&metrics),
     };
     let thread = ReplicaThread::new(replica, surroundings);

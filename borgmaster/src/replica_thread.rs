@@ -5,6 +5,9 @@
 //! replicas, scheduling passes, checkpoints, wanted tasks of machines, and answers. Only this
 //! thread touches the replica, so nothing is locked.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
@@ -103,7 +106,8 @@ pub(crate) struct ReplicaThread {
     pub events: Events,
     /// Addresses of replicas, used until the log has them.
     pub known: BTreeMap<u64, String>,
-    settings: Option<Settings>,
+    /// Settings that a new cell begins with.
+    settings: Settings,
     waiting: BTreeMap<Token, Waiting>,
     clock: WallClock,
     /// The closures of machines as they were last logged.
@@ -203,7 +207,7 @@ pub(crate) struct Surroundings {
     pub planners: Sender<Box<PlanRequest>>,
     pub checkpoints: Sender<Box<CheckpointRequest>>,
     pub known: BTreeMap<u64, String>,
-    pub settings: Option<Settings>,
+    pub settings: Settings,
     pub trust: Arc<Trust>,
     pub known_at: u64,
     pub note: PathBuf,
@@ -406,7 +410,10 @@ impl ReplicaThread {
                         drop(reply.send(answer));
                     }
                     Some(Waiting::Read(question)) if answer == Answer::Readable => {
-                        question(Ok(self));
+                        // The first entry that sets a cell's time holds its settings. Until then the state has no
+                        // administrators, and a client that changes one setting would write that back.
+                        let is_founded = self.replica.state().now() > Timestamp(0);
+                        question(if is_founded { Ok(self) } else { Err(Answer::Busy) });
                     }
                     Some(Waiting::Read(question)) => question(Err(answer)),
                     Some(Waiting::Nobody) | None => {}
@@ -500,12 +507,11 @@ impl ReplicaThread {
         self.replica.node().leads().is_some() && !self.is_new()
     }
 
-    /// Applies the configuration's settings, if this replica is the first leader of a new cell.
+    /// Proposes the configuration's settings if the cell is new. Each leader does so, because an earlier proposal may be lost.
     fn configure(&mut self) {
-        let is_new = self.is_new();
-        if let Some(settings) = self.settings.take().filter(|_| is_new) {
+        if self.is_new() {
             let mut out = Vec::new();
-            let input = Input::Own(Op::Configure(settings));
+            let input = Input::Own(Op::Configure(self.settings.clone()));
             self.replica.input(self.clock.now(), input, &mut out);
             // The only result is a proposal, which the log keeps until the next `advance`.
             debug_assert!(out.is_empty());

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use borgmaster_replica::History;
 use proto::limits::CHUNK_BYTES_MAX;
-use proto::operate::Checkpoint;
 use proto::reply::Unserved;
 use proto::status::Consistency;
 use proto::wire;
@@ -26,15 +25,14 @@ type Pieces = mpsc::Sender<Result<wire::CheckpointReply, Status>>;
 impl Service {
     pub(super) async fn stream_file(
         &self,
-        checkpoint: Checkpoint,
+        until_index: Option<u64>,
+        consistency: Consistency,
     ) -> Result<Streamed<wire::CheckpointReply>, Status> {
         let place = Arc::clone(&self.files).try_acquire_owned().map_err(|_| busy())?;
-        let consistency =
-            if checkpoint.stale { Consistency::Stale } else { Consistency::Linearizable };
         let past = self.ask(consistency, |thread| thread.replica.past()).await??;
         let indexes = past.indexes();
         let (oldest_index, newest_index) = (*indexes.start(), *indexes.end());
-        let until = checkpoint.until_index.unwrap_or(newest_index);
+        let until = until_index.unwrap_or(newest_index);
         if !indexes.contains(&until) {
             return Err(Unserved::NotInLog { oldest_index, newest_index }.into());
         }

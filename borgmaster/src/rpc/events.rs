@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cell::internal::ExtendedEvent;
 use proto::event::{Events, Told, Watch};
 use proto::reply::Unserved;
+use proto::status::Consistency;
 use proto::wire;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -35,8 +36,15 @@ impl Service {
             thread.events.watch()
         });
         let mut news = news.await?;
+        let mut first = self.find(from_index, &place).await?;
+        // The client may have its index from a replica that is further ahead than this one.
+        if matches!(first, Err(Unserved::NotInLog { newest_index, .. }) if from_index > newest_index)
+        {
+            self.ask(Consistency::Linearizable, |_| ()).await??;
+            first = self.find(from_index, &place).await?;
+        }
         // A client whose first event is no longer kept hears that at once.
-        let mut found = self.find(from_index, &place).await?.map_err(Status::from)?;
+        let mut found = first?;
         let (sender, receiver) = mpsc::channel(4);
         let service = self.clone();
         tokio::spawn(async move {

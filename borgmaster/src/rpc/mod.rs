@@ -562,8 +562,11 @@ impl Cell for Service {
         &self,
         request: Request<wire::CheckpointRequest>,
     ) -> Result<Response<Self::CheckpointStream>, Status> {
-        self.check_reader_of_all(&request, "checkpoint").await?;
-        self.stream_file(request.into_inner().into()).await.map(Response::new)
+        let checkpoint = proto::operate::Checkpoint::from(*request.get_ref());
+        let consistency =
+            if checkpoint.stale { Consistency::Stale } else { Consistency::Linearizable };
+        self.check_reader_of_all(&request, "checkpoint", consistency).await?;
+        self.stream_file(checkpoint.until_index, consistency).await.map(Response::new)
     }
 
     type FollowStream = Streamed<wire::FollowReply>;
@@ -572,7 +575,7 @@ impl Cell for Service {
         &self,
         request: Request<wire::FollowRequest>,
     ) -> Result<Response<Self::FollowStream>, Status> {
-        self.check_reader_of_all(&request, "follow").await?;
+        self.check_reader_of_all(&request, "follow", Consistency::Linearizable).await?;
         self.stream_log(caller_of(&request)).await.map(Response::new)
     }
 

@@ -4,9 +4,11 @@
 use callers::{Caller, Deed, caller_of};
 use cell::live::{Capability, Rejected, State};
 use proto::reply::Reply;
+use proto::status::Consistency;
 use tonic::{Request, Status};
 
 use super::{PASSED_ON, Service};
+use crate::replica_thread::ReplicaThread;
 
 /// Returns whether another replica passed a request on, and so has it in its audit log. Anybody can send the header,
 /// so it counts only from callers who may speak for everybody.
@@ -42,6 +44,22 @@ impl Service {
         Err(Status::permission_denied(problem))
     }
 
+    /// Checks a right against a state that is as recent as `consistency` demands, because this replica may be behind.
+    ///
+    /// Without a leader, the replica's own state can still grant the right. It cannot deny the right, so the caller hears
+    /// that there is no leader and asks again.
+    async fn check_right(
+        &self,
+        consistency: Consistency,
+        check: impl Fn(&State) -> Result<(), Status> + Clone + Send + 'static,
+    ) -> Result<Result<(), Status>, Status> {
+        let question = move |thread: &mut ReplicaThread| check(thread.replica.state());
+        match self.ask(consistency, question.clone()).await? {
+            Ok(verdict) => Ok(verdict),
+            Err(unserved) => self.peek(question).await?.map(Ok).map_err(|_| unserved.into()),
+        }
+    }
+
     /// Checks whether a caller, whom the audit log calls `who`, may ask for something in the name of a user.
     /// Administrators may do so from other machines too.
     pub(super) async fn check_speaker(
@@ -51,12 +69,15 @@ impl Service {
         user: &str,
     ) -> Result<(), Status> {
         let Err(denied) = caller.speaks_for(user) else { return Ok(()) };
-        if let Caller::User(own) = caller.clone()
-            && self
-                .peek(move |thread| thread.replica.state().settings().admins.contains(&own))
-                .await?
-        {
-            return Ok(());
+        if let Caller::User(own) = caller.clone() {
+            let denied = denied.clone();
+            let check_admin = move |state: &State| match state.settings().admins.contains(&own) {
+                true => Ok(()),
+                false => Err(denied.clone()),
+            };
+            if self.check_right(Consistency::Linearizable, check_admin).await?.is_ok() {
+                return Ok(());
+            }
         }
         self.audit.note(&Deed { who, user, what: "act as", on: user, outcome: denied.message() });
         Err(denied)
@@ -67,10 +88,15 @@ impl Service {
         &self,
         request: &Request<T>,
         what: &'static str,
+        consistency: Consistency,
     ) -> Result<(), Status> {
         let (caller, who) = (self.person(request)?, self.trust.name_of(request));
-        let may = self.peek(move |thread| check_reader(thread.replica.state(), &caller, None));
-        let may = may.await?.map_err(|rejected| Status::permission_denied(rejected.to_string()));
+        let is_user = matches!(caller, Caller::User(_));
+        let check = move |state: &State| {
+            check_reader(state, &caller, None)
+                .map_err(|rejected| Status::permission_denied(rejected.to_string()))
+        };
+        let may = if is_user { self.check_right(consistency, check).await? } else { Ok(()) };
         let outcome = may.as_ref().err().map_or("done", Status::message);
         self.audit.note(&Deed { who: &who, user: "", what, on: "", outcome });
         may
