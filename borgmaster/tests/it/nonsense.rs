@@ -52,7 +52,13 @@ impl Cell {
         let file = checkpoint(&self.address, None).await.unwrap();
         let since = file.log().iter().filter(|(index, _)| *index > self.index);
         let commands = since.filter_map(|(_, entry)| entry.clone()).flat_map(|it| it.commands);
-        let is_own = |op: &Op| matches!(op, Op::Expire | Op::Adopt { .. });
+        let is_own = |op: &Op| {
+            use cell::live::{Member::Replica, MemberChange::Admit};
+            matches!(
+                op,
+                Op::Expire | Op::Adopt { .. } | Op::Members(Admit { member: Replica(1), .. })
+            )
+        };
         commands.map(|command| command.op).filter(|op| !is_own(op)).collect()
     }
 }
