@@ -1,7 +1,6 @@
 //! `machines invite`, `replicas invite` and `users invite`: print an invitation, by which a new member joins
 //! the cell.
 
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use cell::live::{Member, MemberChange, Op};
@@ -55,11 +54,7 @@ pub(crate) async fn invite(
         let problem = "the cell does not know the keys of its replicas yet: try again in a moment";
         return Err(Failure::Failed(problem.to_owned()));
     }
-    let is_local = |address: &str| {
-        let ip: Result<IpAddr, _> = address.parse().map(|it: SocketAddr| it.ip());
-        ip.map_or(address.starts_with("localhost:"), |ip| ip.is_loopback() || ip.is_unspecified())
-    };
-    if replicas.iter().all(|(address, _)| is_local(address)) {
+    if replicas.iter().all(|(address, _)| client::is_local(address)) {
         note(&format!(
             "other machines cannot reach {}, so this join token is good on this machine alone: `borgmaster \
              --listen` sets the address of a new cell",

@@ -11,6 +11,7 @@ mod docs;
 mod fake;
 mod input;
 mod life;
+mod login;
 mod optimizer;
 mod process;
 mod programs;

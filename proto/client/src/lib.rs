@@ -4,7 +4,7 @@
 //!
 //! In: requests. Out: answers, or an [`Error`] once it is clear that there will be none. Changes are
 //! made in a [`Session`]. New members of a cell join by a [`Ticket`]. [`Services`] follows where tasks listen,
-//! and a [`Log`] the whole cell. [`login`] keeps a user's key. [`node`] connects to a borglet, and [`show`] puts
+//! and a [`Log`] the whole cell. [`login`] keeps a user's key and the cell's replicas. [`node`] connects to a borglet, and [`show`] puts
 //! answers into words.
 
 mod error;
@@ -16,6 +16,8 @@ mod services;
 mod session;
 pub mod show;
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use callers::Connector;
@@ -112,6 +114,24 @@ pub enum Trouble {
     Silent,
 }
 
+impl Trouble {
+    /// Returns whether a replica has answered that knows both the caller and a leader.
+    fn is_from_working_replica(&self) -> bool {
+        match self {
+            Self::Rejected(_) => true,
+            Self::Unserved(unserved) => matches!(
+                unserved,
+                Unserved::NotLeader { leader_address: Some(_) } | Unserved::NotInLog { .. }
+            ),
+            Self::Status(status) => matches!(
+                status.code(),
+                Code::InvalidArgument | Code::PermissionDenied | Code::FailedPrecondition
+            ),
+            Self::Malformed(_) | Self::Unreachable(_) | Self::Silent => false,
+        }
+    }
+}
+
 impl From<Status> for Trouble {
     fn from(status: Status) -> Self {
         match unserved_of(&status) {
@@ -143,6 +163,15 @@ enum Next {
     Leader(String),
 }
 
+/// Connection to one replica.
+#[derive(Debug)]
+struct Connection {
+    address: String,
+    channel: Channel,
+    /// Last attempt to refresh the user's login through this connection.
+    refresh_tried_at: Option<Instant>,
+}
+
 /// Client of the master's replicas.
 #[derive(Debug)]
 pub struct Client {
@@ -151,19 +180,28 @@ pub struct Client {
     at: usize,
     /// Address of the leader, as another replica gave it.
     leader: Option<String>,
-    connected: Option<(String, Service)>,
+    connected: Option<Connection>,
     /// Start of the time in which no replica could be reached.
     unreachable_since: Option<Instant>,
     /// Number of replicas that said one after the other that their disks are full.
     full_count: usize,
+    /// Addresses of the replicas that have said during this request that they do not know the caller.
+    unknown_at: BTreeSet<String>,
 }
 
 impl Client {
     /// Returns a client that has not connected yet.
     #[must_use]
     pub fn new(config: Config) -> Self {
-        let (at, full_count) = (0, 0);
-        Self { config, at, leader: None, connected: None, unreachable_since: None, full_count }
+        Self {
+            config,
+            at: 0,
+            leader: None,
+            connected: None,
+            unreachable_since: None,
+            full_count: 0,
+            unknown_at: BTreeSet::new(),
+        }
     }
 
     /// Returns the maximum time for an answer.
@@ -179,7 +217,7 @@ impl Client {
     }
 
     /// Repeats `attempt`, on other replicas if need be, until there is an answer, a failure that no
-    /// other replica can mend, or no time left.
+    /// other replica can mend, or no time left. A replica's answer also refreshes the user's [`login`].
     ///
     /// # Errors
     /// Such a failure, or the last one before the time was over.
@@ -190,6 +228,7 @@ impl Client {
     ) -> Result<T, Error> {
         let give_up = Instant::now() + self.config.timeout;
         self.full_count = 0;
+        self.unknown_at.clear();
         let mut lacks_leader = false;
         loop {
             let left = give_up.saturating_duration_since(Instant::now());
@@ -202,10 +241,14 @@ impl Client {
                         Repeat::Freely => left / 2,
                         Repeat::Patiently | Repeat::IfNotDone => left,
                     };
-                    match timeout(patience, attempt(service)).await {
-                        Ok(Ok(answer)) => return Ok(answer),
-                        Ok(Err(trouble)) => trouble,
-                        Err(_) => Trouble::Silent,
+                    let reply = timeout(patience, attempt(service)).await;
+                    let reply = reply.unwrap_or(Err(Trouble::Silent));
+                    if reply.as_ref().err().is_none_or(Trouble::is_from_working_replica) {
+                        self.refresh_login(give_up).await;
+                    }
+                    match reply {
+                        Ok(answer) => return Ok(answer),
+                        Err(trouble) => trouble,
                     }
                 }
             };
@@ -230,6 +273,20 @@ impl Client {
             }
             sleep(pause).await;
         }
+    }
+
+    /// Refreshes the user's login through the present connection, if this client uses the login and a refresh is due.
+    async fn refresh_login(&mut self, give_up: Instant) {
+        let Some(login) = login::used_by(&self.config.connector) else { return };
+        let Some(connection) = &mut self.connected else { return };
+        if connection.refresh_tried_at.is_some_and(|at| at.elapsed() < login::REFRESH_EVERY) {
+            return;
+        }
+        connection.refresh_tried_at = Some(Instant::now());
+        // Most of a short time-out stays with the request.
+        let left = give_up.saturating_duration_since(Instant::now());
+        let patience = login::REFRESH_MAX.min(left / 4);
+        Box::pin(login.refresh(&connection.address, connection.channel.clone(), patience)).await;
     }
 
     /// Decides what to do after a failed attempt.
@@ -278,6 +335,15 @@ impl Client {
                 Err(Error::Unknown("there was no answer".to_owned()))
             }
             Trouble::Silent => Ok(Next::Other),
+            // A replica that is behind or removed does not know new members, so the others are asked once.
+            Trouble::Status(status)
+                if status.code() == Code::Unauthenticated
+                    && self.config.cell.len() > 1
+                    && !self.unknown_at.contains(self.address()) =>
+            {
+                self.unknown_at.insert(self.address().to_owned());
+                Ok(Next::Other)
+            }
             Trouble::Status(status) => match status.code() {
                 Code::InvalidArgument => Err(Error::BadInput(status.message().to_owned())),
                 Code::PermissionDenied | Code::Unauthenticated | Code::FailedPrecondition => {
@@ -329,17 +395,18 @@ impl Client {
 
     async fn service(&mut self) -> Result<Service, Trouble> {
         let address = self.address().to_owned();
-        if let Some((at, service)) = &self.connected
-            && *at == address
-        {
-            return Ok(service.clone());
-        }
-        let channel = connect(&address, self.config.connector.clone()).await?;
-        let service = CellClient::new(channel)
+        let channel = match &self.connected {
+            Some(connection) if connection.address == address => connection.channel.clone(),
+            Some(_) | None => {
+                let channel = connect(&address, self.config.connector.clone()).await?;
+                self.connected =
+                    Some(Connection { address, channel: channel.clone(), refresh_tried_at: None });
+                channel
+            }
+        };
+        Ok(CellClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        self.connected = Some((address, service.clone()));
-        Ok(service)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
     /// Asks a question about the cell.
@@ -421,9 +488,18 @@ impl Client {
     /// Asks who belongs to the cell; `member`: one member alone.
     pub async fn members(&mut self, member: Option<Member>) -> Result<MemberList, Error> {
         let message = wire::MembersRequest::try_from(MembersQuery { member })?;
+        let consistency = self.consistency();
+        let read =
+            wire::StatusRequest::try_from(StatusQuery { consistency, question: Question::Cell })?;
         self.ask(Repeat::Freely, |mut service| {
-            let message = message.clone();
-            async move { answer(service.members(message).await) }
+            let (message, read) = (message.clone(), read.clone());
+            async move {
+                // A replica lists the members in its own copy of the state, which a read brings up to date.
+                if consistency != Consistency::Stale {
+                    let _: CellAnswer = answer(service.status(read).await)?;
+                }
+                answer(service.members(message).await)
+            }
         })
         .await
     }
@@ -528,6 +604,15 @@ pub fn address(text: &str) -> Result<String, String> {
             && !text.contains(|c: char| c.is_whitespace() || "/@?#".contains(c))
     });
     if is_address { Ok(text.to_owned()) } else { Err("expected HOST:PORT".to_owned()) }
+}
+
+/// Returns whether `HOST:PORT` leads to the machine of whoever uses the address, as a loopback address does.
+#[must_use]
+pub fn is_local(address: &str) -> bool {
+    match address.parse::<SocketAddr>() {
+        Ok(socket) => socket.ip().is_loopback() || socket.ip().is_unspecified(),
+        Err(_) => address.starts_with("localhost:"),
+    }
 }
 
 async fn connect(address: &str, connector: Connector) -> Result<Channel, Trouble> {

@@ -1,27 +1,68 @@
 //! The user's key, and the cells that the user joined by an invitation.
 //!
 //! The folder `cell-manager` in `$XDG_CONFIG_HOME` holds them: `key.pem`, and `cells/NAME.json` for each cell. A
-//! process serves one user and one cell, so there is at most one login in use.
+//! process serves one user and one cell, so there is at most one login in use. Every [`Client`] with the login's
+//! [`connector`] keeps the login's list of replicas up to date (`refresh`).
 
-use std::fs::{self, DirBuilder};
+mod refresh;
+
+use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use callers::{Connector, Key, Security, Trust};
-use cell::live::{Member, Roster};
+use cell::live::Member;
+use tokio::time::Instant;
 
-use crate::{Client, Error, Membership, Ticket};
+pub(crate) use self::refresh::{REFRESH_EVERY, REFRESH_MAX};
+use crate::{Client, Error, Membership, Ticket, connect};
 
 static IN_USE: OnceLock<Login> = OnceLock::new();
 
 /// A cell that the user joined.
 #[derive(Debug)]
-struct Login {
-    membership: Membership,
+pub(crate) struct Login {
+    member: Member,
     trust: Arc<Trust>,
     note: PathBuf,
+    known: Mutex<Known>,
+}
+
+/// The part of a login that a refresh changes.
+#[derive(Debug)]
+struct Known {
+    membership: Membership,
+    refreshed_at: Option<Instant>,
+}
+
+impl Login {
+    fn new(key: &Key, note: PathBuf, membership: Membership) -> io::Result<Self> {
+        let trust = Trust::new(key, Security::Required)?;
+        trust.learn(&Arc::new(membership.roster.clone()));
+        let member = membership.member.clone();
+        Ok(Self {
+            member,
+            trust,
+            note,
+            known: Mutex::new(Known { membership, refreshed_at: None }),
+        })
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn masters(&self) -> Vec<String> {
+        self.known().membership.masters.clone()
+    }
+}
+
+/// Opens the file that a command locks while it writes the login `note`: `cells.lock`, next to the folder of logins.
+fn lock_for(note: &Path) -> io::Result<File> {
+    let cells = note.parent().unwrap_or(note);
+    File::options().append(true).create(true).open(cells.with_extension("lock"))
 }
 
 /// Returns the folder with the user's key and logins.
@@ -59,7 +100,7 @@ fn damaged(file: &Path, error: &io::Error) -> Error {
 /// If a login is damaged: to go on would be to act as somebody else, the account on this machine.
 pub fn choose(addresses: Option<&[String]>) -> Result<Option<Vec<String>>, Error> {
     if let Some(login) = IN_USE.get() {
-        return Ok(Some(login.membership.masters.clone()));
+        return Ok(Some(login.masters()));
     }
     let mut all = all()?;
     match addresses {
@@ -73,12 +114,19 @@ pub fn choose(addresses: Option<&[String]>) -> Result<Option<Vec<String>>, Error
     let path = folder.join("key.pem");
     // `Key::open` would make a new key in the place of a lost one.
     let key = fs::metadata(&path).and_then(|_| Key::open(&path));
-    let trust = key.and_then(|key| Trust::new(&key, Security::Required));
-    let trust = trust.map_err(|error| damaged(&path, &error))?;
-    trust.learn(&Arc::new(membership.roster.clone()));
-    let masters = membership.masters.clone();
-    let _ = IN_USE.set(Login { membership, trust, note });
-    Ok(Some(masters))
+    let login = key.and_then(|key| Login::new(&key, note, membership));
+    let login = login.map_err(|error| damaged(&path, &error))?;
+    Ok(Some(IN_USE.get_or_init(|| login).masters()))
+}
+
+/// Returns the addresses of the cell's replicas, if there is a login.
+pub fn masters() -> Option<Vec<String>> {
+    IN_USE.get().map(Login::masters)
+}
+
+/// Returns the login if a connector uses it. The answers on any other connection may come from anybody.
+pub(crate) fn used_by(connector: &Connector) -> Option<&'static Login> {
+    IN_USE.get().filter(|login| connector.uses(&login.trust))
 }
 
 /// Returns what connects to the cell's programs: it proves who the user is, if there is a login.
@@ -88,23 +136,17 @@ pub fn connector() -> Connector {
 
 /// Returns the name that the user has in the cell, if there is a login.
 pub fn user() -> Option<&'static str> {
-    match &IN_USE.get()?.membership.member {
+    match &IN_USE.get()?.member {
         Member::User(name) => Some(name),
         Member::Replica(_) | Member::Machine(_) => None,
     }
 }
 
-/// Learns the keys of machines and new replicas, before machines are asked.
+/// Learns the keys of machines, before machines are asked.
 pub async fn learn_members(client: &mut Client) -> Result<(), Error> {
-    let Some(login) = IN_USE.get() else { return Ok(()) };
-    let roster = Arc::new(client.members(None).await?.roster);
-    let known = Roster { needs_proof: true, ..roster.for_machines() };
-    if known != login.membership.roster {
-        let membership = Membership { roster: known, ..login.membership.clone() };
-        // The old note serves as well, as long as one of the replicas stays.
-        let _ = membership.keep(&login.note);
-    }
-    login.trust.learn(&roster);
+    let Some(login) = used_by(&client.config.connector) else { return Ok(()) };
+    let roster = client.members(None).await?.roster;
+    login.learn_keys(&roster, |member| matches!(member, Member::Machine(_)));
     Ok(())
 }
 
@@ -120,8 +162,23 @@ pub async fn join(ticket: &Ticket) -> Result<Membership, Error> {
     DirBuilder::new().recursive(true).mode(0o700).create(&cells).map_err(failed)?;
     let key = Key::open(&folder.join("key.pem")).map_err(failed)?;
     let membership = Membership::join(ticket, &ticket.member, &key).await?;
-    membership.keep(&note_for(&cells, &membership)).map_err(failed)?;
-    Ok(membership)
+    let note = note_for(&cells, &membership);
+    let lock = lock_for(&note).map_err(failed)?;
+    // A file system without locks must not prevent a login.
+    let _ = lock.lock();
+    membership.keep(&note).map_err(failed)?;
+    drop(lock);
+
+    // The ticket has the addresses of the time when it was issued.
+    let login = Login::new(&key, note, membership).map_err(failed)?;
+    for address in login.masters() {
+        if let Ok(channel) = connect(&address, Connector::new(Arc::clone(&login.trust))).await
+            && login.refresh(&address, channel, REFRESH_MAX).await
+        {
+            break;
+        }
+    }
+    Ok(login.known().membership.clone())
 }
 
 /// Returns the file for a login. Many cells have the same name, so it replaces only a login with one of its addresses

@@ -30,6 +30,9 @@ const AGAIN: Duration = Duration::from_millis(200);
 /// First word of an invitation.
 const KIND: &str = "cell-invitation";
 
+/// What a member sends in the place of an invitation's secret, to learn who else belongs to the cell.
+pub(crate) const NO_SECRET: &str = "none";
+
 /// An invitation as its holder has it: one line of text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ticket {
@@ -175,7 +178,7 @@ pub async fn newest_roster(
     trust: Arc<Trust>,
     member: &Member,
 ) -> Result<Roster, Error> {
-    join(masters, trust, "none", member).await.map(|joined| joined.roster)
+    join(masters, trust, NO_SECRET, member).await.map(|joined| joined.roster)
 }
 
 /// Reads a value that [`keep`] wrote; `None`: there is no file.

@@ -82,6 +82,12 @@ impl Connector {
         Self { server, ..self.clone() }
     }
 
+    /// Returns whether the connector proves its key, and checks the keys of servers, with this `trust`.
+    #[must_use]
+    pub fn uses(&self, trust: &Arc<Trust>) -> bool {
+        self.trust.as_ref().is_some_and(|own| Arc::ptr_eq(own, trust))
+    }
+
     async fn connect(self, to: Uri) -> io::Result<Socket> {
         if let Some(relay) = &self.relay {
             return UnixStream::connect(relay).await.map(Socket::Local);
