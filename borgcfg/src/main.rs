@@ -39,6 +39,7 @@ use crate::failure::Failure;
 
 fn main() -> ExitCode {
     let cli: Cli = terminal::parse(&help::LAYOUT);
+    let _protection = user_files::Protection::begin();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let done = match runtime {
         Ok(runtime) => {
@@ -69,7 +70,7 @@ async fn run(cli: Cli) -> Result<(), Failure> {
             | Command::Dev(_)
     );
     if !is_local {
-        options.check_login()?;
+        options.choose_login()?;
     }
     let of_script = options.script_config().filter(|_| matches!(command, Command::Submit(_)));
     let lacks_credential = of_script.is_none() && options.script_config().is_some();

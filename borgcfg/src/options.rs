@@ -65,8 +65,8 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Checks that the login to the cell, if there is one, can be used.
-    pub(crate) fn check_login(&self) -> Result<(), Failure> {
+    /// Uses the login to the cell from now on, if there is one.
+    pub(crate) fn choose_login(&self) -> Result<(), Failure> {
         login::choose(self.cell.clone().or_else(dev::masters).as_deref())?;
         Ok(())
     }
@@ -76,9 +76,7 @@ impl Options {
         let consistency = if self.stale { Consistency::Stale } else { Consistency::Linearizable };
         // An address that is given twice is asked only once.
         let mut cell: Vec<String> = Vec::new();
-        let said = self.cell.clone().or_else(dev::masters);
-        let joined = login::choose(said.as_deref()).ok().flatten();
-        let said = said.or(joined);
+        let said = self.cell.clone().or_else(dev::masters).or_else(login::masters);
         for address in said.unwrap_or_else(|| vec![USUAL_CELL.to_owned()]) {
             if !cell.contains(&address) {
                 cell.push(address);

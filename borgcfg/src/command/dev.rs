@@ -213,10 +213,9 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
         }
         return up_again(&folder, local, optimizer, options).await;
     }
-    for first in [port, port + 100, port + 200] {
-        let count = if first == port + 200 { borglets } else { masters };
-        free_addresses(first, count.into())?;
-    }
+    let addresses = free_addresses(port, masters.into())?;
+    free_addresses(port + 100, masters.into())?;
+    free_addresses(port + 200, borglets.into())?;
     let mut local = Local::default();
     if args.web {
         local.choose_web_addresses(port, masters.into(), borglets.into())?;
@@ -228,6 +227,9 @@ async fn up(args: UpArgs, options: &Options) -> Result<(), Failure> {
         .mode(0o700)
         .create(folder.join("logs"))
         .map_err(failed(folder.display()))?;
+    // The administrator is whoever later commands act as. They use a login only if it has an address of this cell, and
+    // they report a damaged one.
+    let _ = client::login::choose(Some(&addresses));
     let user = options.user()?;
     let started = local
         .start(&folder, user, &programs, &args)

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -56,9 +56,27 @@ impl Local {
             .arg(program("borgcfg"))
             .args(words)
             .env("XDG_STATE_HOME", state)
+            .env("XDG_CONFIG_HOME", state)
             .env("USER", "ann")
             .env_remove("BORGCFG_CELL");
         said(&mut command)
+    }
+
+    /// Leaves the files of a login to another cell, and returns the path of the one that describes that cell.
+    fn log_in_elsewhere(&self, user: &str) -> PathBuf {
+        let folder = self.folder.path().join("cell-manager");
+        fs::create_dir_all(folder.join("cells")).unwrap();
+        callers::Key::open(&folder.join("key.pem")).unwrap();
+        let membership = client::Membership {
+            cell: "lab".to_owned(),
+            member: cell::live::Member::User(user.to_owned()),
+            invitation: String::new(),
+            masters: vec![crate::address::free_address()],
+            roster: cell::live::Roster::default(),
+        };
+        let file = folder.join("cells/lab.json");
+        membership.keep(&file).unwrap();
+        file
     }
 
     fn dev_file(&self) -> Value {
@@ -177,6 +195,9 @@ fn a_local_cell_of_three_masters_runs_jobs_before_and_after_its_leader_is_killed
         return;
     }
     let local = Local::new(Vec::new());
+    // The login to another cell must neither give the local cell its administrator, nor get the local cell's keys.
+    let login = local.log_in_elsewhere("bob");
+    let login_before = fs::read_to_string(&login).unwrap();
     let port = local.port.to_string();
     let prefix = machine_name();
     local
@@ -194,6 +215,7 @@ fn a_local_cell_of_three_masters_runs_jobs_before_and_after_its_leader_is_killed
         ])
         .out();
     local.borgcfg(&["settings", test_support::NO_MACHINE_TIMEOUT]).out();
+    assert_eq!(fs::read_to_string(&login).unwrap(), login_before);
     let echo = |word| local.borgcfg(&["run", "--cpu", "100m", "--", "echo", word]).out();
     let leader = || {
         let list = local.borgcfg(&["replicas", "--json"]).json();

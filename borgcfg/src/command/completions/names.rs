@@ -46,6 +46,8 @@ pub(super) async fn next(command: &Command, line: &str, options: &Options) -> Ve
     let Wanted { kind: Some(kind), begin, cell } = wanted(command, line) else {
         return Vec::new();
     };
+    // A damaged login is reported by the command that is being typed.
+    let _ = options.choose_login();
     let mut config = Config {
         consistency: Consistency::Stale,
         timeout: PATIENCE,
