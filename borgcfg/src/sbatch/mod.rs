@@ -6,12 +6,14 @@
 //! - `options`: finds the options and reads their values.
 //! - `shape`: nodes, cores, memory and GPUs.
 //! - `constraints`: partitions, features and types of GPU.
+//! - `unset_variables`: warns of variables that the script reads and does not get.
 //!
 //! The crate `borglet-script` runs the script on its machines.
 
 mod constraints;
 mod options;
 mod shape;
+mod unset_variables;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -245,6 +247,9 @@ impl Script {
         };
         let appends = self.take("open-mode", syntax::appends)?;
 
+        let mut env = self.take_environment(environment)?;
+        self.note_unset_variables(&shape, runs_on, &env);
+
         let mut variables = shape.variables;
         let texts = [
             ("SLURM_JOB_NAME", &title),
@@ -272,7 +277,6 @@ impl Script {
         };
         let command = [settings.command(&self.text), arguments].concat();
 
-        let mut env = self.take_environment(environment)?;
         env.extend(array.iter().flat_map(array_variables));
         if env
             .get(ARRAY_IDS_VARIABLE)
