@@ -45,10 +45,10 @@ jobs:
       - run: make wheel
       - name: Try the wheel in an empty folder
         run: scripts/test-wheel.sh out/wheel/*.whl
-      - name: Try the wheel with the oldest glibc and Python that it supports
+      - name: Try the wheel on an older system without Rust, with the oldest Python that it supports
         run: |
-          docker run --rm --volume "$PWD:/source:ro" --workdir /source --env PYTHON=/opt/python/cp311-cp311/bin/python \
-            quay.io/pypa/manylinux2014_x86_64 scripts/test-wheel.sh out/wheel/*.whl
+          docker run --rm --volume "$PWD:/source:ro" --workdir /source python:3.11-slim-bullseye \
+            scripts/test-wheel.sh out/wheel/*.whl
       - uses: actions/upload-artifact@v6
         with:
           name: wheel
