@@ -1,6 +1,7 @@
 //! The folder of a report. A report is written as a whole or not at all.
 //!
-//! A folder that holds anything but an earlier report is refused. The files are first written to a
+//! A folder that holds anything but an earlier report is refused, and so is one in which a file of the report would
+//! replace an input. The files are first written to a
 //! temporary folder and moved to their place once all are complete. The manifest is moved last, so
 //! a folder with a manifest holds a whole report.
 
@@ -103,6 +104,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), FolderError> {
 pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let write = || {
+        user_files::check_output(path)?;
         fs::create_dir_all(folder)?;
         let mut draft = tempfile::Builder::new()
             .prefix(DRAFT)
@@ -127,6 +129,9 @@ fn begin(folder: &Path) -> Result<tempfile::TempDir, FolderError> {
         if !is_empty && (!folder.join(MANIFEST).is_file() || crate::study::is_study(folder)) {
             return Err(FolderError::Foreign(folder.to_owned()));
         }
+        for name in names() {
+            user_files::check_output(&folder.join(name)).map_err(failed)?;
+        }
         folder.to_owned()
     } else {
         let absolute = std::path::absolute(folder)
@@ -142,7 +147,7 @@ fn begin(folder: &Path) -> Result<tempfile::TempDir, FolderError> {
 
 /// Removes a file if it exists. The manifest is removed first: see [`names`].
 pub(crate) fn remove(path: &Path) -> Result<(), FolderError> {
-    match fs::remove_file(path) {
+    match user_files::check_output(path).and_then(|()| fs::remove_file(path)) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(source) => Err(FolderError::Write { path: path.to_owned(), source }),

@@ -119,7 +119,8 @@ impl Checkpoint {
 
     fn check_writable(&self) -> anyhow::Result<()> {
         let draft = self.draft();
-        File::create(&draft)
+        user_files::check_output(&draft)
+            .and_then(|()| File::create(&draft))
             .and_then(|_| fs::remove_file(&draft))
             .with_context(|| format!("cannot write `{}`", self.path.display()))
     }

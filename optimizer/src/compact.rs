@@ -63,6 +63,7 @@ pub fn bound<'a>(
     certificate: &Path,
 ) -> anyhow::Result<BoundReport> {
     let setup @ Setup { options, rules } = setup.into();
+    user_files::check_output(certificate)?;
     let began = Instant::now();
     let compaction = Compaction::with_rules(trace, options, rules)?;
     let (model, _) = model_of(&compaction, options);

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::slice::from_ref;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use experiments::internal::ReplayDesign;
 use experiments::program::ReportArgs;
@@ -330,13 +330,17 @@ struct PlacementsArgs {
 }
 
 impl PlacementsArgs {
-    /// Runs a search and writes the places in its result. A file that cannot be written is refused beforehand.
+    /// Runs a search and writes the places in its result.
+    ///
+    /// A file that cannot be written is refused beforehand. So is an input or a repeated name among `other_outputs`.
     fn around<R>(
         &self,
         trace: &Trace,
+        other_outputs: &[&PathBuf],
         search: impl FnOnce() -> anyhow::Result<R>,
         of: fn(&R) -> &[Placements],
     ) -> anyhow::Result<R> {
+        user_files::check_outputs(self.path.iter().chain(other_outputs.iter().copied()))?;
         check_writable(self.path.as_deref())?;
         let result = search()?;
         if let Some(path) = &self.path {
@@ -346,12 +350,9 @@ impl PlacementsArgs {
     }
 }
 
-/// Tries a file without keeping a draft of it, which ctrl-c might leave behind. A pipe can be opened only once.
 fn check_writable(path: Option<&Path>) -> anyhow::Result<()> {
-    path.filter(|it| !it.exists() || it.is_file() || it.is_dir())
-        .map(CsvFile::create)
-        .transpose()
-        .map(drop)
+    let Some(path) = path else { return Ok(()) };
+    user_files::probe_output(path).with_context(|| format!("cannot write `{}`", path.display()))
 }
 
 #[derive(Args, Debug)]
@@ -427,6 +428,7 @@ fn main() -> ExitCode {
             _ => {}
         }
     }
+    let _protection = user_files::Protection::begin();
     traces::internal::use_cache();
     terminal::run_with(NAME, &help::LAYOUT, |cli: Cli| match run(cli.command) {
         Err(error) if error.is::<WorkloadDoesNotFit>() => {
@@ -507,7 +509,8 @@ fn run_preempt(args: &PreemptArgs) -> anyhow::Result<ExitCode> {
             preempt::compare(&trace, &options, &scene, args.budget)
         })
     };
-    let report = args.arrival.placements.around(&trace, search, |it| from_ref(&it.placements))?;
+    let report =
+        args.arrival.placements.around(&trace, &[], search, |it| from_ref(&it.placements))?;
     answer(*json, &report, &report.failures, table::of_preempt)
 }
 
@@ -528,7 +531,7 @@ fn run_batch(args: &BatchArgs) -> anyhow::Result<ExitCode> {
             batches::run(&trace, &options, &of, &progress)
         })
     };
-    let report = arrival.placements.around(&trace, search, |it| &it.placements)?;
+    let report = arrival.placements.around(&trace, &[], search, |it| &it.placements)?;
     answer(arrival.json, &report, &report.failures, table::of_batches)
 }
 
@@ -544,7 +547,9 @@ fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
             pack::pack(&trace, &options, args.budget, &args.certificate.certificate)
         })
     };
-    let report = args.placements.around(&trace, search, |it| from_ref(&it.placements))?.report;
+    let outputs = [&args.certificate.certificate];
+    let report =
+        args.placements.around(&trace, &outputs, search, |it| from_ref(&it.placements))?.report;
     answer(args.json, &report, &report.failures, table::of_packed)
 }
 
@@ -592,7 +597,7 @@ impl SearchArgs {
                     search(trace, setup, self.effort(), file, &progress)
                 })
             };
-            self.placements.around(trace, search, placements)
+            self.placements.around(trace, &[&self.certificate.certificate], search, placements)
         })
     }
 }

@@ -174,14 +174,16 @@ pub fn save(certificates: &[Certificate], detail: Detail, path: &Path) -> anyhow
         has_rules: detail == Detail::Rules,
         certificates: certificates.to_vec(),
     };
-    let failed = || format!("cannot write {}", path.display());
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or(Path::new("."));
-    std::fs::create_dir_all(folder).with_context(failed)?;
-    let temporary = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
-    std::fs::write(&temporary, serde_json::to_vec(&file)?).with_context(failed)?;
-    temporary.persist(path).with_context(failed)?;
-    Ok(())
+    write_file(path, &serde_json::to_vec(&file)?)
+}
+
+/// Writes a file as a whole, and creates its folder if that is missing.
+pub(crate) fn write_file(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
+    let write = || {
+        path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        user_files::OutputFile::create_private(path)?.finish_with(bytes)
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// A file of certificates.
@@ -203,7 +205,7 @@ impl CertificateFile {
     /// If the file cannot be read or has another version.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let failed = || format!("cannot read {}", path.display());
-        let text = std::fs::read_to_string(path).with_context(failed)?;
+        let text = user_files::read_to_string(path).with_context(failed)?;
         let file: Self = serde_json::from_str(&text).with_context(failed)?;
         anyhow::ensure!(
             (1..=VERSION).contains(&file.version),

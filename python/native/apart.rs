@@ -19,8 +19,14 @@ pub(crate) fn apart<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
     let (send, result) = sync_channel(1);
-    // Nobody receives the result after Ctrl-C.
-    let worker = thread::spawn(move || drop(send.send(work())));
+    let worker = thread::spawn(move || {
+        let protection = user_files::Protection::begin();
+        let done = work();
+        // The caller's next call may replace what this one has read.
+        drop(protection);
+        // Nobody receives the result after Ctrl-C.
+        drop(send.send(done));
+    });
     // A receiver cannot be shared between threads, as the closure below has to be.
     let result = Mutex::new(result);
     loop {

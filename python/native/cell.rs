@@ -1,11 +1,13 @@
 //! A cell that was read, with its machines and tasks as columns.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use cell::{Host, JobKind, TaskState};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use traces::{ReadOptions, Trace};
+use user_files::Protection;
 
 use crate::options::wrong;
 
@@ -15,13 +17,25 @@ const GIB: f64 = (1_u64 << 30) as f64;
 #[pyclass(frozen, module = "fauxmaster._native")]
 pub(crate) struct Cell {
     pub(crate) trace: Arc<Trace>,
+    /// The files from which the cell was read.
+    inputs: Vec<PathBuf>,
 }
 
 impl Cell {
     pub(crate) fn load(py: Python<'_>, source: &str, lenient: bool) -> PyResult<Self> {
+        let protection = Protection::begin();
         let trace =
             py.detach(|| fauxmaster::work::load(source, ReadOptions { lenient })).map_err(wrong)?;
-        Ok(Self { trace: Arc::new(trace) })
+        Ok(Self { trace: Arc::new(trace), inputs: protection.paths() })
+    }
+
+    /// Begins a call that has this cell among its inputs.
+    pub(crate) fn protect_inputs(&self) -> Protection {
+        let protection = Protection::begin();
+        for path in &self.inputs {
+            user_files::note_input(path);
+        }
+        protection
     }
 }
 

@@ -76,6 +76,7 @@ pub(crate) fn serve_kubernetes(
     options: Vec<String>,
     is_over: Py<PyAny>,
 ) -> PyResult<BTreeMap<&'static str, u64>> {
+    let _protection = user_files::Protection::begin();
     let args: ServeArgs = read(&options)?;
     let custom = policy.map(|wish| recoverable(py, &wish)).transpose()?.flatten();
     py.detach(|| {

@@ -109,6 +109,12 @@ mod _native {
         Cell::load(py, source, lenient)
     }
 
+    /// Keeps the running command from replacing a file that Python code has read.
+    #[pyfunction]
+    fn note_input(path: PathBuf) {
+        user_files::note_input(&path);
+    }
+
     /// Returns name and description of each built-in policy.
     #[pyfunction]
     fn policies() -> Vec<(String, &'static str)> {
@@ -125,6 +131,7 @@ mod _native {
         options: Vec<String>,
         show: Option<Py<PyAny>>,
     ) -> PyResult<Packed> {
+        let _protection = cell.protect_inputs();
         crate::pack::pack(py, &cell.trace, &policy, options, show)
     }
 
@@ -137,6 +144,7 @@ mod _native {
         options: Vec<String>,
         show: Option<Py<PyAny>>,
     ) -> PyResult<Compacted> {
+        let _protection = cell.protect_inputs();
         crate::compact::compact(py, &cell.trace, &policy, options, show)
     }
 
@@ -158,6 +166,7 @@ mod _native {
         options: Vec<String>,
         show: Option<Py<PyAny>>,
     ) -> PyResult<Replayed> {
+        let _protection = user_files::Protection::begin();
         crate::replay::replay(py, &policy, options, show)
     }
 
@@ -171,6 +180,7 @@ mod _native {
         own_policies: Option<&str>,
         show: Option<Py<PyAny>>,
     ) -> PyResult<Compared> {
+        let _protection = cell.protect_inputs();
         crate::compare::compare(py, &cell.trace, &policies, &options, own_policies, show)
     }
 

@@ -234,3 +234,29 @@ def test_files_change_neither_each_others_modules_nor_those_of_the_caller(projec
     project.study(None, vary={"policy": ["long.py:Mine", "short.py:Mine"]})
     assert study_waits() == [LONG_FIRST, SHORT_FIRST]
     assert importlib.import_module("settings") is settings and settings.SIGN == 0
+
+
+@pytest.mark.parametrize("output", ["mine.py", "helper.py", "sign.txt", "jobs.csv"])
+def test_no_output_replaces_what_a_policy_reads(project, output):
+    policy = POLICY.format(head="import helper", sign="helper.sign()")
+    helper = "def sign():\n    with open('sign.txt') as file:\n        return int(file.read())\n"
+    project.write({"mine.py": policy, "helper.py": helper, "sign.txt": "1"})
+    before = Path(output).read_bytes()
+    done = command(f"fauxmaster replay {JOBS} --policy mine.py:Mine --metrics ./{output}", status=2)
+    assert f"would replace the input `{output}`" in done.stderr
+    assert Path(output).read_bytes() == before
+
+
+def test_a_report_does_not_replace_the_file_of_a_loaded_cell(project):
+    text = """
+        machines: [{ name: m, count: 2, cpu: 4, ram: 8GiB }]
+        jobs: [{ name: web, user: ann, priority: 200, count: 2, limit: { cpu: 1, ram: 1GiB } }]
+    """
+    project.write({"cell.yaml": text, "out/manifest.json": "{}", "out/results.json": text})
+    with pytest.raises(ValueError, match="would replace the input"):
+        fm.compare(fm.load("cell:out/results.json"), "best-fit", out="out", trials=1)
+    assert Path("out/results.json").read_text() == Path("cell.yaml").read_text()
+
+    # To the next call, the file is an earlier output.
+    fm.compare("cell:cell.yaml", "best-fit", out="out", trials=1)
+    assert json.loads(Path("out/results.json").read_text())["trace"]["source"] == "cell:cell.yaml"

@@ -230,6 +230,19 @@ impl Probe {
     }
 }
 
+/// Whether a file has the content of a trace of any format, which need not be complete or free of errors.
+///
+/// Looking at the file does not make it an input, so call this function before the inputs are read.
+#[must_use]
+pub fn looks_like_trace(path: &Path) -> bool {
+    let probe = Probe::of(&[path.to_owned()]);
+    user_files::forget_input(path);
+    probe.is_ok_and(|probe| {
+        ALL.iter().any(|format| (format.recognises)(&probe))
+            || crate::other_traces::batch_log(&probe.start).is_some()
+    })
+}
+
 /// Returns a source with its format named. A path without one is recognised by its content.
 ///
 /// # Errors

@@ -715,6 +715,7 @@ pub mod internal {
     pub use crate::export::replay::RunEnd;
     pub use crate::export::replay::SavedExport;
     pub use crate::export::settings::ExportSettings;
+    pub use crate::format::looks_like_trace;
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::input::scope::{Substitute, note_input, path as input_path, with_inputs};
     pub use crate::jobs::extra_columns::{ExtraColumn, ExtraColumns, keep_extra_columns};

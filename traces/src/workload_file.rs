@@ -4,7 +4,7 @@
 //! So this file has the replay's whole workload. It is gzipped JSON Lines: a [`Header`], and a [`Stored`] history.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::Path;
 
@@ -412,15 +412,15 @@ impl Stored {
 
 /// Writes the file under another name, and renames it.
 pub(crate) fn write(folder: &Path, header: &Header, history: Option<&History>) -> io::Result<()> {
-    let draft = folder.join(format!(".{NAME}"));
-    let mut file =
-        BufWriter::new(GzEncoder::new(File::create(&draft)?, flate2::Compression::fast()));
+    let output = user_files::OutputFile::create(&folder.join(NAME))?;
+    let mut file = BufWriter::new(GzEncoder::new(output, flate2::Compression::fast()));
     serde_json::to_writer(&mut file, header)?;
     writeln!(file)?;
     serde_json::to_writer(&mut file, &history.map(Stored::of))?;
     writeln!(file)?;
-    file.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?.sync_all()?;
-    fs::rename(draft, folder.join(NAME))
+    let output = file.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?;
+    output.as_file().sync_all()?;
+    output.finish()
 }
 
 /// Reads the workload of a source; `None` if its tables have to be read instead.

@@ -3,7 +3,6 @@
 //! In: a path. Out: text whose lines end in `\n`, from UTF-8 or from UTF-16 with a byte order mark.
 
 use std::cell::Cell;
-use std::fs::File;
 use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8};
@@ -48,7 +47,7 @@ pub(crate) fn read(budget: &Budget, path: &Path, named_by: Option<&Node>) -> Res
         Some(node) => node.error(format!("{file}: {problem}")),
         None => Error::about(&file, problem),
     };
-    let bytes = File::open(path).and_then(|it| jobfile::read_up_to(it, FILE_MIB_MAX));
+    let bytes = user_files::open(path).and_then(|it| jobfile::read_up_to(it, FILE_MIB_MAX));
     let bytes = bytes.map_err(|problem| error(problem.to_string()))?;
     budget.spend(bytes.len().max(FILE_BYTES_MIN)).map_err(error)?;
     let encoding = Encoding::for_bom(&bytes).map_or(UTF_8, |(encoding, _)| encoding);

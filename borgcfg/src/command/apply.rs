@@ -151,6 +151,7 @@ pub(crate) async fn apply(
             args.prune,
         ),
     };
+    user_files::check_outputs(&args.out).map_err(|error| Failure::BadInput(error.to_string()))?;
     let plan = wanted.plan(options.user()?, args.plan, client).await?;
     saved.iter().try_for_each(|saved| saved.check(&plan))?;
     if args.plan {

@@ -5,7 +5,6 @@
 //! is sent.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io::{BufReader, Seek, Write};
 use std::path::{Path, PathBuf};
 
@@ -20,7 +19,6 @@ use proto::operate::{Checkpoint, FileChunk, RestorePart, Restored};
 use proto::status::Consistency;
 use proto::wire;
 use serde::Serialize;
-use tempfile::NamedTempFile;
 use tokio::time::timeout;
 
 use crate::failure::Failure;
@@ -102,20 +100,19 @@ pub(crate) async fn checkpoint(
     if out.is_dir() {
         return Err(cannot(&"it is a folder"));
     }
-    let folder = match out.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
-        _ => Path::new("."),
-    };
-    let mut file = NamedTempFile::new_in(folder).map_err(|error| cannot(&error))?;
+    if out.exists() && !out.is_file() {
+        return Err(cannot(&"it is no regular file"));
+    }
+    let mut file = user_files::OutputFile::create_private(out).map_err(|error| cannot(&error))?;
     let bytes = receive(&mut file, *until, client).await?;
-    let whole = file.as_file().sync_all().and_then(|()| file.rewind());
+    let whole = file.as_file().sync_all().and_then(|()| file.as_file().rewind());
     whole.map_err(|error| cannot(&error))?;
     let held = CellFile::read(BufReader::new(file.as_file())).map_err(|error| {
         Failure::Failed(format!(
             "the cell file that arrived is not whole and was not saved: {error}"
         ))
     })?;
-    file.persist(out).map_err(|error| cannot(&error.error))?;
+    file.finish().map_err(|error| cannot(&error))?;
     output::answer(options.json, &Report::of(out, bytes, &held), Report::text)
 }
 
@@ -185,7 +182,7 @@ pub(crate) async fn restore(
     let bad = |problem: &dyn std::fmt::Display| {
         Failure::BadInput(format!("{}: {problem}", path.display()))
     };
-    let bytes = File::open(path).and_then(|file| read_up_to(file, FILE_MIB_MAX));
+    let bytes = user_files::open(path).and_then(|file| read_up_to(file, FILE_MIB_MAX));
     let bytes = bytes.map_err(|error| bad(&error))?;
     let held = CellFile::read(&bytes[..]).map_err(|error| bad(&error))?;
     let total_bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);

@@ -1,7 +1,7 @@
 //! `import`: writes job files for a Compose project or for Kubernetes manifests, and says what became of each field.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use cell::{Bytes, MilliCpu};
@@ -156,6 +156,8 @@ pub(crate) fn run(ImportArgs { from }: ImportArgs, options: &Options) -> Result<
 /// Writes the files closed to other users, since they may hold passwords. Edited ones are replaced only by force.
 fn write(folder: &Path, jobs: &[JobFile], replaces: bool) -> Result<Vec<PathBuf>, Failure> {
     let path = |job: &JobFile| folder.join(format!("{}.yaml", job.name));
+    user_files::check_outputs(jobs.iter().map(path))
+        .map_err(|error| Failure::BadInput(error.to_string()))?;
     let differs = |job: &&JobFile| fs::read(path(job)).is_ok_and(|old| old != job.text.as_bytes());
     if let Some(job) = jobs.iter().find(differs).filter(|_| !replaces) {
         let problem = "is there and differs; --force replaces it, --out names another folder";
@@ -163,9 +165,7 @@ fn write(folder: &Path, jobs: &[JobFile], replaces: bool) -> Result<Vec<PathBuf>
     }
     let write = |job: &JobFile| -> io::Result<PathBuf> {
         fs::create_dir_all(folder)?;
-        let mut file = tempfile::NamedTempFile::new_in(folder)?;
-        file.write_all(job.text.as_bytes())?;
-        file.persist(path(job))?;
+        user_files::OutputFile::create_private(&path(job))?.finish_with(job.text.as_bytes())?;
         Ok(path(job))
     };
     let written = jobs.iter().map(write).collect::<io::Result<_>>();

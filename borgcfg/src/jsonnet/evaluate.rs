@@ -4,7 +4,6 @@
 //! of somebody else need not fear that it puts the own files into a job.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use rsjsonnet_front::Session;
@@ -89,7 +88,7 @@ impl<'p> Files<'p> {
         if let Some(thunk) = self.loaded.get(path) {
             return Some(thunk.clone());
         }
-        let text = match fs::read(path) {
+        let text = match user_files::read(path) {
             Ok(text) => text,
             Err(error) => {
                 self.refused = Some(format!("error: {error}"));
@@ -144,7 +143,7 @@ impl<'p> Files<'p> {
         name: &str,
     ) -> Result<Vec<u8>, ImportError> {
         let path = self.find(program, from, name)?;
-        fs::read(path).map_err(|error| {
+        user_files::read(path).map_err(|error| {
             self.refused = Some(format!("error: cannot import {name:?}: {error}"));
             ImportError
         })

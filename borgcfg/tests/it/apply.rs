@@ -90,6 +90,8 @@ fn newest(machine_count: usize) -> Cell {
 fn a_plan_says_what_would_happen_and_is_applied_only_to_the_jobs_that_it_met() {
     let cell = newest(2);
     let (web, saved) = (cell.file("web.yaml", WEB), cell.file("saved.plan", ""));
+    let over_input = cell.borgcfg(&["apply", &web, "--plan", "--out", &web]).failure(2);
+    assert!(over_input.contains("would replace the input"), "{over_input}");
     assert_eq!(
         cell.borgcfg(&["apply", &web, "--plan", "--out", &saved]).out(),
         "web: new, 2 tasks\n"
@@ -188,6 +190,10 @@ fn an_import_writes_nothing_impossible_and_replaces_no_edited_file() {
     assert!(import(&["--drop-volumes"]).out().contains("wrote 1 job file"));
     cell.file("jobs/shop-db.yaml", WEB);
     assert!(import(&["--drop-volumes"]).failure(1).contains("--force"));
+
+    let input = cell.file("jobs/shop-db.yaml", "name: shop\nservices:\n  db:\n    image: db\n");
+    let forced = ["import", "compose", &input, "--out", &out, "--ram", "1GiB", "--force"];
+    assert!(cell.borgcfg(&forced).failure(2).contains("would replace the input"));
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! Files as they are submitted to a cell: read whole, with every field in range.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 use std::string::FromUtf8Error;
@@ -124,9 +123,12 @@ fn read(path: &Path) -> Result<(String, Contents), String> {
 /// If it cannot be read, is too long, or is neither UTF-8 nor UTF-16.
 pub fn read_text(path: &Path) -> Result<(String, String), String> {
     let (file, bytes) = match path.to_str() {
-        Some("-") => ("standard input".to_owned(), read_up_to(io::stdin().lock(), MIB_MAX)),
+        Some("-") => {
+            user_files::note_input(path);
+            ("standard input".to_owned(), read_up_to(io::stdin().lock(), MIB_MAX))
+        }
         _ => {
-            let read = File::open(path).and_then(|file| read_up_to(file, MIB_MAX));
+            let read = user_files::open(path).and_then(|file| read_up_to(file, MIB_MAX));
             (path.display().to_string(), read)
         }
     };

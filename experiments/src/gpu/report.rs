@@ -111,7 +111,7 @@ impl GpuReport {
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
-    std::fs::read_to_string(path).with_context(|| format!("cannot read `{}`", path.display()))
+    user_files::read_to_string(path).with_context(|| format!("cannot read `{}`", path.display()))
 }
 
 /// Returns the path from the folder `from` to the folder `to`, for a link.

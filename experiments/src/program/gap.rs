@@ -9,6 +9,7 @@ use scheduler::UsageRatio;
 
 use super::report::{answer, run_preset};
 use super::terminal::Bar;
+use crate::chart::ENDINGS;
 use crate::folder::replace;
 use crate::gap::{Gap, GapFlags, Gaps, gap};
 use crate::plan::Ratio;
@@ -53,6 +54,7 @@ pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
         "--figure names an SVG file, such as reclamation.svg"
     );
     let trace = args.trace.load_aloud("experiments")?;
+    user_files::check_outputs(args.figure.iter().flat_map(|svg| figure_files(svg)))?;
     let default = traces::is_bundled(&trace.source).then_some(UsageRatio::GOOGLE_2011_SAMPLE);
     let usage = args.usage_ratio.map(Ratio::get).or(default);
     ensure!(
@@ -71,6 +73,12 @@ pub(super) fn run(args: &Arguments) -> anyhow::Result<()> {
         run,
         |it| write(args, &it),
     )
+}
+
+/// Returns the files of a figure in all formats.
+fn figure_files(svg: &Path) -> impl Iterator<Item = PathBuf> {
+    let name = svg.file_stem().unwrap_or_default().to_string_lossy();
+    ENDINGS.into_iter().map(move |ending| svg.with_file_name(format!("{name}{ending}")))
 }
 
 fn write(args: &Arguments, gap: &Gap) -> anyhow::Result<()> {

@@ -269,6 +269,7 @@ struct VerifyCommand {
 /// ([`scheduler::own::add_policy`]) are known by their names.
 #[must_use]
 pub fn main() -> ExitCode {
+    let _protection = user_files::Protection::begin();
     ::traces::internal::use_cache();
     ::terminal::run_with("experiments", &help::LAYOUT, |cli: Cli| {
         interrupt::listen().context("cannot listen for ctrl-c")?;
@@ -349,7 +350,9 @@ fn run_fidelity(command: &FidelityCommand) -> anyhow::Result<()> {
         return answer(command.json, &report, || report.text());
     }
     let text = match &command.workload {
-        Some(path) => std::fs::read_to_string(path).with_context(|| path.display().to_string())?,
+        Some(path) => {
+            user_files::read_to_string(path).with_context(|| path.display().to_string())?
+        }
         None => fidelity::WORKLOAD.to_owned(),
     };
     let workload = Workload::parse(&text).map_err(anyhow::Error::msg).context("workload")?;

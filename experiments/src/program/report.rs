@@ -253,6 +253,8 @@ pub(super) fn gpu(
     let plan = GpuPlan::new(flags)?;
     folder::check(out)?;
     let trace = gpu::load(&plan.flags)?;
+    // The folder may hold the inputs that are now known.
+    folder::check(out)?;
     if !*quiet {
         tell(&trace, &plan.flags.policies);
     }
@@ -291,6 +293,8 @@ pub(crate) fn run_replays(
     let (began, started) = (Instant::now(), utc_now());
     folder::check(out)?;
     let work = plan.shared().read()?;
+    // The folder may hold the inputs that are now known.
+    folder::check(out)?;
     let mut notes = detail.notes(&traces::internal::own_findings(&work.recording));
     notes.extend(plan.shared().series_notes(&work));
     let mut lines_left = BRIEF_LINES_MAX;

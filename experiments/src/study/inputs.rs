@@ -179,6 +179,7 @@ impl Copies<'_> {
         }
 
         let write = || {
+            user_files::check_output(&copy)?;
             let original =
                 frames(Path::new(&input.path)).unwrap_or_else(|| input_path(&input.path));
             let draft = tempfile::Builder::new().prefix(DRAFT).tempfile_in(self.folder)?;
@@ -209,6 +210,7 @@ impl Copies<'_> {
                 && let Some(copy) = earlier.existing_copy(self.folder)
                 && earlier.is_at(&copy)
                 && !originals.contains(&copy.canonicalize()?)
+                && user_files::check_output(&copy).is_ok()
             {
                 remove(&copy)?;
                 let above = copy.ancestors().skip(1).take_while(|&above| above != self.folder);

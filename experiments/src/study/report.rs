@@ -145,6 +145,28 @@ fn back_up(
     rename_to_backup(path).map(Some)
 }
 
+/// Refuses to replace an input, unless it is a file of the earlier study in this folder, such as its `study.yaml`.
+///
+/// Such a file is updated in place, and [`back_up`] keeps it if it was edited.
+fn check_no_input_is_replaced(
+    folder: &Path,
+    earlier: &[OutputEntry],
+    outputs: &[Output],
+) -> anyhow::Result<()> {
+    for entry in earlier {
+        user_files::forget_input(&folder.join(&entry.name));
+    }
+    for output in outputs {
+        let path = folder.join(&output.name);
+        if let Err(refusal) = user_files::check_output(&path)
+            && fs::read(&path)? != output.bytes
+        {
+            return Err(refusal.into());
+        }
+    }
+    Ok(())
+}
+
 /// Gives a file the first free name of the form `NAME.~1~`, and returns that name.
 pub(super) fn rename_to_backup(path: &Path) -> anyhow::Result<String> {
     let mut names = (1..u32::MAX).map(|number| path.with_added_extension(format!("~{number}~")));
@@ -389,6 +411,7 @@ impl Files {
         manifest.outputs.push(OutputEntry::from(&page));
         outputs.push(page);
         let earlier = Manifest::read(folder).map(|it| it.outputs).unwrap_or_default();
+        check_no_input_is_replaced(folder, &earlier, &outputs)?;
         let put = |name: &str, bytes: Option<&[u8]>| {
             let path = folder.join(name);
             if let Ok(found) = fs::read(&path) {

@@ -86,11 +86,26 @@ fn a_local_cell_ends_and_preempts_jobs_as_predicted() {
     let place = Workplace::new(
         "low,0,800,3,1,0,, first,0,200,2,1,200,, next,0,1,3,1,0,, gang,0,50,4,2,200,,first huge,0,1,9,3,0,,",
     );
+    let port = test_support::reserve_ports();
     let options = format!(
-        "--cluster 1:cpu=3 --cluster 1:cpu=2 --policies best-fit --grace-period 100ms --port {}",
-        test_support::reserve_ports()
+        "--cluster 1:cpu=3 --cluster 1:cpu=2 --policies best-fit --grace-period 100ms --port {port}"
     );
+    // A run that fails leaves the earlier report whole, and the next run replaces that report.
+    let out = place.0.path().join("out/fidelity");
+    fs::create_dir_all(&out).unwrap();
+    for name in ["prediction.json", "results.json"] {
+        fs::write(out.join(name), "earlier").unwrap();
+    }
+    let taken = std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
+    assert!(!place.run(&format!("{PLAY} {options}")).status.success());
+    drop(taken);
+    assert!(out.join("next-prediction.json").exists());
+    for name in ["prediction.json", "results.json"] {
+        assert_eq!(fs::read_to_string(out.join(name)).unwrap(), "earlier");
+    }
+
     let report = place.json(&format!("{PLAY} {options}"));
+    assert!(!out.join("next-prediction.json").exists());
     place.assert_ends("first:0 gang:0 low:1 next:0");
     assert!(report["notes"].to_string().contains("such as huge"), "{report}");
     let read =

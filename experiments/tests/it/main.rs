@@ -5,6 +5,7 @@ mod commit;
 mod fidelity;
 mod figures;
 mod front_ends;
+mod kept_inputs;
 mod paired_benchmark;
 mod papers;
 mod presets;

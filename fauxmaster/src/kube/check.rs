@@ -85,7 +85,7 @@ pub fn check_folder(folder: &Path) -> anyhow::Result<CheckReport> {
     paths.sort();
     let mut report = CheckReport::default();
     for path in paths {
-        let text = std::fs::read_to_string(&path)
+        let text = user_files::read_to_string(&path)
             .with_context(|| format!("cannot read {}", path.display()))?;
         check_text(&text, &mut report).with_context(|| path.display().to_string())?;
     }

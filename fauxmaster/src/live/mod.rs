@@ -9,7 +9,6 @@ mod status;
 mod tables;
 pub mod virtual_cell;
 
-use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
@@ -34,7 +33,7 @@ pub use tables::{of_fits, of_fork, of_status};
 /// and the field.
 pub fn open(path: &Path) -> anyhow::Result<CellFile> {
     let name = || path.display().to_string();
-    let mut input = BufReader::new(File::open(path).with_context(name)?);
+    let mut input = BufReader::new(user_files::open(path).with_context(name)?);
     let is_compressed = match input.fill_buf() {
         Ok(bytes) => bytes.starts_with(&[0x1f, 0x8b]),
         // Opening a folder succeeds; only reading it fails.

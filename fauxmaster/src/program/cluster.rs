@@ -143,6 +143,7 @@ pub(super) fn removable(
     count_csi_nodes_as_read(&mut trace.doctor);
     let (placer, bar) = (cluster.policy(policy, &trace)?, interrupt::spinner("draining")?);
     let scheduler = drain.scheduler.policy(&trace.cell, &placer)?;
+    user_files::check_outputs(moves)?;
     let plan = scale_down_within(&trace.cell, &placer, cluster.seed, drain.consent, *budget);
     let safe = SafeDrain::of(&trace.cell, &plan.removable, &scheduler, cluster.seed);
     bar.finish_and_clear();

@@ -7,6 +7,7 @@ mod describe;
 pub(crate) mod help;
 mod live_cluster;
 mod load;
+mod mistaken_output;
 pub(crate) mod outputs;
 mod replay;
 
@@ -185,6 +186,7 @@ const NAME: &str = "fauxmaster";
 /// ([`scheduler::own::add_policy`]) are known by their names.
 #[must_use]
 pub fn main() -> ExitCode {
+    let _protection = user_files::Protection::begin();
     traces::internal::use_cache();
     terminal::run_with(NAME, &help::LAYOUT, |cli: Cli| run(cli.command))
 }
@@ -245,6 +247,8 @@ fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
     let real = RealScheduler::for_packing(&args.shape.policy)?;
     let options = args.shape.options_with(real.as_ref().map(RealScheduler::policy))?;
     let trace = args.shape.load(NAME, &options)?;
+    let record = real.as_ref().and_then(RealScheduler::record_path);
+    user_files::check_outputs(args.placements.iter().chain(record))?;
     kube::real::check_cell(options.policy.name(), &trace.cell)?;
     let packing = pack(&trace, &options)?;
     real.map(|real| real.finish()).transpose()?;

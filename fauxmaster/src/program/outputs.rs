@@ -11,6 +11,7 @@ use traces::export::ReplayExport;
 use traces::history::History;
 use traces::internal::{ExportSettings, RunEnd, SavedExport, SavedTables};
 
+use super::mistaken_output::refuse_trace;
 use crate::records::{CsvFile, defuse};
 use crate::run::Run;
 use crate::work::Work;
@@ -32,7 +33,7 @@ pub(super) struct OutputArgs {
     hash_names: bool,
     /// Write one row per job to this CSV file.
     ///
-    /// The file uses Batsim's column names.
+    /// The file uses Batsim's column names. To read a job table, use --trace.
     #[arg(long, value_name = "FILE")]
     jobs: Option<PathBuf>,
     /// Write one row per task to this CSV file.
@@ -77,6 +78,19 @@ impl OutputArgs {
                 was_given == is_given,
                 "the checkpoint is of a replay {with} --{option}: give the same options, or remove it"
             );
+        }
+        Ok(())
+    }
+
+    /// Refuses to replace a table that the user has probably meant as the input.
+    pub(super) fn refuse_traces(&self) -> anyhow::Result<()> {
+        for (option, path) in [
+            ("jobs", &self.jobs),
+            ("tasks", &self.tasks),
+            ("attempts", &self.attempts),
+            ("rentals", &self.rentals),
+        ] {
+            path.as_deref().map_or(Ok(()), |path| refuse_trace(option, path))?;
         }
         Ok(())
     }

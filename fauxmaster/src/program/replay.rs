@@ -25,6 +25,7 @@ use traces::sample::Sample;
 
 use super::NAME;
 use super::brief::Summary;
+use super::mistaken_output::TraceOption;
 use super::outputs::{OutputArgs, Outputs};
 use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
@@ -42,6 +43,9 @@ use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
+    // This comes first, because parsing `config` removes its options from clap's matches.
+    #[command(flatten)]
+    trace_option: TraceOption,
     #[command(flatten)]
     config: RunConfig,
     /// Do not print warnings about the trace.
@@ -63,6 +67,13 @@ pub(crate) struct Arguments {
     json: bool,
     #[command(flatten)]
     detail: DetailArgs,
+}
+
+impl Arguments {
+    /// Iterates over the files and folders that the replay writes.
+    fn output_paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.outputs.paths().chain(&self.metrics).chain(&self.checkpoint)
+    }
 }
 
 /// Resolves the options.
@@ -98,13 +109,9 @@ fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option
 }
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
-    if let Some(path) = &args.checkpoint {
-        let is_same = |other| std::path::absolute(other).ok() == std::path::absolute(path).ok();
-        ensure!(
-            !args.outputs.paths().chain(&args.metrics).any(is_same),
-            "`{}` is named twice",
-            path.display()
-        );
+    user_files::check_outputs(args.output_paths())?;
+    if !args.trace_option.is_given {
+        args.outputs.refuse_traces()?;
     }
     let mut outputs = Outputs::create(&args.outputs)?;
     let metrics = args.metrics.as_deref().map(CsvFile::create).transpose()?;
@@ -112,6 +119,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let run = resolve(args, checkpoint.as_ref())?;
     outputs.describe(&run)?;
     let (work, replay_options, real) = prepare(args, &run)?;
+    let record = real.as_ref().and_then(RealScheduler::record_path);
+    let check_outputs = || user_files::check_outputs(args.output_paths().chain(record));
+    check_outputs()?;
     let detail = args.detail.detail(args.json);
     let opening = opening_notes(args, &run, &work.recording);
     for line in &opening {
@@ -161,6 +171,8 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     if let Some(failure) = failure {
         return Err(failure);
     }
+    // A policy may have read further files while it ran.
+    check_outputs()?;
     real.as_ref().map(RealScheduler::finish).transpose()?;
     if let Some(mut file) = metrics {
         report.metrics.rows().into_iter().try_for_each(|row| file.write(CsvRow::from(row)))?;

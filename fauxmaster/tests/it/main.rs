@@ -17,6 +17,7 @@ mod formats;
 mod google;
 mod gpu_types;
 mod invariants;
+mod kept_inputs;
 mod kube;
 #[cfg(feature = "kube-binary")]
 mod kube_binary;

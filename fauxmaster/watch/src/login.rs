@@ -18,6 +18,9 @@ pub(crate) fn read_kubeconfig(path: Option<&Path>) -> anyhow::Result<Kubeconfig>
     if paths.iter().any(|path| path.exists()) {
         paths.retain(|path| path.exists());
     }
+    for path in &paths {
+        user_files::note_input(path);
+    }
     paths.iter().try_fold(Kubeconfig::default(), |merged, path| match Kubeconfig::read_from(path) {
         Err(KubeconfigError::Parse(error)) => {
             let place =
@@ -47,7 +50,7 @@ pub(crate) fn log_in(config: &Config) -> anyhow::Result<Client> {
     own.default_retry = false;
     // `kube` would send the newline at the end of a token's file.
     let token =
-        config.auth_info.token_file.as_ref().and_then(|path| std::fs::read_to_string(path).ok());
+        config.auth_info.token_file.as_ref().and_then(|path| user_files::read_to_string(path).ok());
     if let Some(token) = token.filter(|token| token.trim() != token) {
         own.auth_info.token = Some(token.trim().into());
         own.auth_info.token_file = None;

@@ -99,7 +99,8 @@ pub(crate) fn run_cheapest(
             Ok(report)
         })
     };
-    let report = args.placements.around(&market.trace, search, |it| from_ref(&it.placements))?;
+    let report =
+        args.placements.around(&market.trace, &[], search, |it| from_ref(&it.placements))?;
     let code = answer(args.json, &report, &report.failures, table::of_cheapest)?;
     // Without --headroom, the exit code speaks of the optimum.
     Ok(if has_mix || advice.headroom.is_empty() || code != ExitCode::SUCCESS {

@@ -149,7 +149,8 @@ pub(crate) fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
     let consent = args.drain.consent;
     let search = || watched("repacking", None, |_| repack::repack_with(&trace, &options, consent));
     check_writable(args.moves.as_deref())?;
-    let report = args.placements.around(&trace, search, |it| from_ref(&it.placements))?;
+    let outputs: Vec<&PathBuf> = args.moves.iter().chain(&args.plan).collect();
+    let report = args.placements.around(&trace, &outputs, search, |it| from_ref(&it.placements))?;
     let advice = trace
         .cell
         .kube

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use cell::{JobKind, TaskId};
 use fauxmaster::internal::{Consent, drain_scope, limit_moves};
 use fauxmaster::workload::{Purpose, generator};
@@ -352,14 +352,7 @@ pub fn save_plan(moves: &[MoveReport], path: &Path) -> anyhow::Result<()> {
 /// If the file cannot be written.
 #[doc(hidden)]
 pub fn save_json(moves: &impl serde::Serialize, path: &Path) -> anyhow::Result<()> {
-    let failed = || format!("cannot write {}", path.display());
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    let folder = folder.unwrap_or(Path::new("."));
-    std::fs::create_dir_all(folder).with_context(failed)?;
-    let mut temporary = tempfile::NamedTempFile::new_in(folder).with_context(failed)?;
-    serde_json::to_writer_pretty(&mut temporary, moves).with_context(failed)?;
-    temporary.persist(path).with_context(failed)?;
-    Ok(())
+    crate::proof::write_file(path, &serde_json::to_vec_pretty(moves)?)
 }
 
 fn name(of: &Snapshot<'_>, row: usize) -> String {

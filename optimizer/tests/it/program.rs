@@ -348,3 +348,26 @@ fn repack_names_its_pods_leads_with_the_safe_drain_and_keeps_a_bare_pod() {
     let report = json(&optimizer(folder.path(), &[&line[..], &["--json", "--empty=b"]].concat()));
     assert_eq!(report["safe_to_drain"], serde_json::json!([]));
 }
+
+#[test]
+fn no_output_replaces_the_cell_or_another_output() {
+    let folder = tempfile::tempdir().unwrap();
+    let cell = "machines: [{ name: m, count: 2, cpu: 4, ram: 8GiB }]\n\
+        jobs: [{ name: web, user: ann, priority: 200, count: 2, limit: { cpu: 1, ram: 1GiB } }]\n";
+    std::fs::write(folder.path().join("cell.yaml"), cell).unwrap();
+    for (line, problem) in [
+        ("bound --certificate ./cell.yaml", "would replace the input"),
+        ("compact --certificate cell.yaml", "would replace the input"),
+        ("pack --placements cell.yaml", "would replace the input"),
+        ("pack --placements same --certificate ./same", "named twice"),
+        ("repack --max-moves 1 --placements new.csv --plan cell.yaml", "would replace the input"),
+        ("repack --max-moves 1 --moves cell.yaml", "would replace the input"),
+    ] {
+        let args: Vec<&str> = line.split(' ').chain(["--trace", "cell:cell.yaml"]).collect();
+        let output = optimizer(folder.path(), &args);
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && said.contains(problem), "{line}: {said}");
+        assert_eq!(std::fs::read_to_string(folder.path().join("cell.yaml")).unwrap(), cell);
+        assert_eq!(folder.path().read_dir().unwrap().count(), 1, "{line}");
+    }
+}

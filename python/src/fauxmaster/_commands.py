@@ -14,8 +14,9 @@ import signal
 import sys
 import warnings
 from collections.abc import Iterable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
+from importlib.util import source_from_cache
 from pathlib import Path
 from typing import Any
 
@@ -60,6 +61,8 @@ def _main(name: str) -> int:
     if name != "experiments" or _program.command not in _STUDY_COMMANDS:
         values = [re.sub(r"^--[a-z-]+=", "", argument) for argument in arguments]
         _allow([*values, *(part for value in values for part in value.split(","))])
+    if _program.allowed:
+        sys.addaudithook(_note_input)
 
     _warnings.program_name = name
     warnings.showwarning = _show_warning
@@ -70,6 +73,21 @@ def _main(name: str) -> int:
         sys.stdout.reconfigure(line_buffering=True)
     with _program.cleanup:
         return _native.run_program([name, *arguments], Host())
+
+
+def _note_input(event: str, arguments: tuple[Any, ...]) -> None:
+    """Keep outputs from replacing the file of a policy, its modules, and the files that they read."""
+    if event != "open":
+        return
+    file, _, flags = arguments
+    if isinstance(file, int) or flags & (os.O_WRONLY | os.O_TRUNC):
+        return
+
+    path = os.fsdecode(file)
+    _native.note_input(path)
+    # Python does not open a module's source if it has the bytecode.
+    with suppress(ValueError):
+        _native.note_input(source_from_cache(path))
 
 
 def _allow(names: Iterable[str]) -> None:

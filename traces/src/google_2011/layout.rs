@@ -30,6 +30,10 @@ pub(super) fn parts(
         };
         return Err(TraceError::Unreadable { file: label(&table_folder), problem });
     }
+    // A replay opens each part only when it gets there.
+    for (_, path) in &parts {
+        user_files::note_input(path);
+    }
     let numbers: Vec<u32> = parts.iter().filter_map(|(name, _)| number_of(name)).collect();
     for pair in numbers.windows(2).filter(|pair| pair[1] > pair[0] + 1) {
         let place = Place { file: label(&table_folder).into(), line: 1 };

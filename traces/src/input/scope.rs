@@ -71,8 +71,11 @@ pub fn path(text: &str) -> PathBuf {
     })
 }
 
-/// Notes that the content of a file is used. Streams are ignored, because they cannot be read again.
+/// Notes that the content of a file is used, so that no output replaces the file.
+///
+/// A study is not told of streams, because they cannot be read again.
 pub fn note_input(file: &Path) {
+    user_files::note_input(file);
     SCOPE.with_borrow_mut(|scope| {
         if let Some(scope) = scope.as_mut().filter(|_| file.is_file()) {
             let as_written = scope.aliases.iter().find_map(|alias| {

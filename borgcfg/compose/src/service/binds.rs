@@ -3,7 +3,7 @@
 //! Only files within the project's folder are ever read: a Compose file from elsewhere must not be able to copy its
 //! user's other files into a job. A folder never becomes an empty volume in silence.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Read;
 use std::path::Path;
 
@@ -140,7 +140,7 @@ fn read(draft: &Draft<'_>, by: &Node, path: &Path, target: &str) -> Option<Vec<(
         }
         let mut text = String::new();
         // Opening a pipe would wait for a writer.
-        let file = path.is_file().then(|| File::open(&path).ok())??;
+        let file = path.is_file().then(|| user_files::open(&path).ok())??;
         file.take(left_bytes as u64 + 1).read_to_string(&mut text).ok()?;
         left_bytes = left_bytes.checked_sub(text.len()).filter(|_| !text.contains('\0'))?;
         draft.project.budget.spend(text.len()).ok()?;

@@ -1,6 +1,5 @@
 //! Plans in files: the specs that somebody has approved, and the versions of the jobs that they were held against.
 
-use std::io::Write;
 use std::path::Path;
 
 use cell::live::view::JobPlan;
@@ -60,9 +59,8 @@ impl SavedPlan {
             met,
         };
         let write = || -> std::io::Result<()> {
-            let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
-            file.write_all(&serde_json::to_vec_pretty(&saved)?)?;
-            Ok(file.persist(path).map(drop)?)
+            user_files::OutputFile::create_private(path)?
+                .finish_with(&serde_json::to_vec_pretty(&saved)?)
         };
         write().map_err(|error| {
             Failure::Failed(format!("{}: cannot write the plan: {}", path.display(), error.kind()))
@@ -71,7 +69,7 @@ impl SavedPlan {
 
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
         let bad = |problem: String| Failure::BadInput(format!("{}: {problem}", path.display()));
-        let bytes = std::fs::File::open(path).and_then(|file| jobfile::read_up_to(file, MIB_MAX));
+        let bytes = user_files::open(path).and_then(|file| jobfile::read_up_to(file, MIB_MAX));
         let bytes = bytes.map_err(|error| bad(error.to_string()))?;
         match serde_json::from_slice::<Self>(
             bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes),

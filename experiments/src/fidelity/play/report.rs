@@ -19,6 +19,8 @@ use crate::output::Output;
 use crate::{folder, output};
 
 const PREDICTION: &str = "prediction.json";
+/// The name of the prediction while the folder still holds an earlier report.
+const NEXT_PREDICTION: &str = "next-prediction.json";
 const RESULTS: [&str; 4] = ["results.json", "jobs.csv", "table.csv", "table.tex"];
 const SCATTER: &str = "scatter";
 
@@ -143,6 +145,23 @@ pub(super) fn check_folder(out: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Returns the paths of all files of a report but the prediction.
+fn result_paths(out: &Path) -> impl Iterator<Item = PathBuf> {
+    let figures = ENDINGS.map(|ending| format!("{SCATTER}{ending}"));
+    RESULTS.map(str::to_owned).into_iter().chain(figures).map(|name| out.join(name))
+}
+
+/// Removes the results that belong to an earlier prediction, and gives the new prediction its place.
+fn remove_earlier_report(out: &Path) -> anyhow::Result<()> {
+    let next = out.join(NEXT_PREDICTION);
+    if next.exists() {
+        result_paths(out).try_for_each(|path| folder::remove(&path))?;
+        std::fs::rename(&next, out.join(PREDICTION))
+            .with_context(|| format!("cannot rename `{}`", next.display()))?;
+    }
+    Ok(())
+}
+
 /// One live run has no spread, and so tells nothing apart.
 fn told_apart(rows: &[Row]) -> Vec<Pair> {
     let pairs = rows
@@ -188,18 +207,19 @@ impl Report {
         }
     }
 
-    /// Writes the prediction in the place of an earlier report, and returns its path. Nothing changes that file later.
+    /// Writes the prediction, and returns its path. Nothing changes the file's content later.
+    ///
+    /// An earlier report stays whole until [`Report::write`] has results to replace it with.
     pub(super) fn write_prediction(&self, out: &Path) -> anyhow::Result<PathBuf> {
         let _unfinished = Unfinished::begin();
-        let names = RESULTS
-            .map(str::to_owned)
-            .into_iter()
-            .chain(ENDINGS.map(|it| format!("{SCATTER}{it}")));
-        for path in names.map(|it| out.join(it)).filter(|it| it.exists()) {
-            std::fs::remove_file(&path).with_context(|| path.display().to_string())?;
-        }
-        folder::replace(&out.join(PREDICTION), &output::json(self))?;
-        Ok(out.join(PREDICTION))
+        let predictions = [PREDICTION, NEXT_PREDICTION].map(|name| out.join(name));
+        user_files::check_outputs(result_paths(out).chain(predictions))?;
+
+        folder::remove(&out.join(NEXT_PREDICTION))?;
+        let has_earlier_report = result_paths(out).any(|path| path.exists());
+        let path = out.join(if has_earlier_report { NEXT_PREDICTION } else { PREDICTION });
+        folder::replace(&path, &output::json(self))?;
+        Ok(path)
     }
 
     /// Writes the results so far. All rows have the same number of live runs.
@@ -225,6 +245,7 @@ impl Report {
         let files =
             RESULTS.into_iter().zip(contents).map(|(name, bytes)| Output::fixed(name, bytes));
         let _unfinished = Unfinished::begin();
+        remove_earlier_report(out)?;
         Ok(files
             .chain(self.scatter().files(SCATTER))
             .try_for_each(|it| folder::replace(&out.join(it.name), &it.bytes))?)

@@ -192,7 +192,7 @@ fn bytes_of(path: &Path) -> Result<Vec<u8>, ConfigError> {
             format!("{length} bytes are too many for a configuration: the limit is {BYTES_MAX}");
         return Err(ConfigError::Wrong { file, problem });
     }
-    fs::read(path).map_err(unreadable)
+    user_files::read(path).map_err(unreadable)
 }
 
 /// Parses a configuration. `file` is its name in error messages.

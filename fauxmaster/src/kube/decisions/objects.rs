@@ -40,7 +40,7 @@ struct Step {
 
 fn read(path: &Path) -> anyhow::Result<Recording> {
     let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(BYTES_MAX).read_to_end(&mut bytes)?;
+    user_files::open(path)?.take(BYTES_MAX).read_to_end(&mut bytes)?;
     if bytes.starts_with(&[0x1f, 0x8b]) {
         let packed = std::mem::take(&mut bytes);
         flate2::read::MultiGzDecoder::new(&packed[..]).take(BYTES_MAX).read_to_end(&mut bytes)?;

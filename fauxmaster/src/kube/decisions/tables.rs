@@ -79,7 +79,7 @@ const MIB: i64 = 1 << 20;
 
 fn open(folder: &Path, name: &str) -> anyhow::Result<File> {
     let path = folder.join(name);
-    File::open(&path).with_context(|| format!("cannot read {}", path.display()))
+    user_files::open(&path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 fn rows<T: DeserializeOwned>(folder: &Path, name: &str) -> anyhow::Result<Vec<T>> {

@@ -20,7 +20,6 @@ use scheduler::kube::{Cluster, Release};
 
 use self::record::{Playback, Record};
 use crate::args::PolicyArgs;
-use crate::records::draft_of;
 
 const BINARY: &str = "kube-binary:";
 const RECORD: &str = "kube-record:";
@@ -125,18 +124,16 @@ impl RealScheduler {
             "--sample: {name} samples by the percentageOfNodesToScore of its configuration"
         );
         if let Some(path) = name.strip_prefix(RECORD) {
-            let text =
-                std::fs::read_to_string(path).with_context(|| format!("cannot read `{path}`"))?;
+            let text = user_files::read_to_string(path)
+                .with_context(|| format!("cannot read `{path}`"))?;
             return Self::following(name, &text).map(Some);
         }
         let (source, record_to) =
             open(&name[BINARY.len()..], is_replay).with_context(|| name.to_owned())?;
         if let Some(path) = &record_to {
             // A path that cannot be written should not cost a run.
-            let draft = draft_of(path);
-            let is_writable = !path.is_dir()
-                && std::fs::write(&draft, "").and_then(|()| std::fs::remove_file(&draft)).is_ok();
-            ensure!(is_writable, "{name}: cannot write `{}`", path.display());
+            user_files::probe_output(path)
+                .with_context(|| format!("{name}: cannot write `{}`", path.display()))?;
         }
         Ok(Some(Self { record_to, ..Self::new(name, source) }))
     }
@@ -156,6 +153,11 @@ impl RealScheduler {
     pub fn policy(&self) -> Policy {
         let release = Release::parse(lock(&self.shared.0).source.version()).unwrap_or_default();
         Policy::external(self.name.clone(), self.shared.clone()).of_release(release)
+    }
+
+    /// Returns the file to which the decisions will be written.
+    pub(crate) fn record_path(&self) -> Option<&PathBuf> {
+        self.record_to.as_ref()
     }
 
     /// Returns what tells it from other schedulers in a study.
@@ -185,9 +187,8 @@ impl RealScheduler {
         run.failure.take().map_or(finished, Err).with_context(|| self.name.clone())?;
         let text = serde_json::to_string(&run.record)?;
         if let Some(path) = &self.record_to {
-            let draft = draft_of(path);
-            let written = std::fs::write(&draft, format!("{text}\n"))
-                .and_then(|()| std::fs::rename(&draft, path));
+            let written = user_files::OutputFile::create(path)
+                .and_then(|file| file.finish_with(format!("{text}\n").as_bytes()));
             written.with_context(|| format!("cannot write `{}`", path.display()))?;
         }
         Ok(text)

@@ -44,11 +44,7 @@ pub fn serve(
 ) -> anyhow::Result<BTreeMap<&'static str, u64>> {
     let options = options_of(args, custom)?;
     let open = |path: &Path| {
-        File::options()
-            .create(true)
-            .append(true)
-            .open(path)
-            .with_context(|| format!("cannot write {}", path.display()))
+        user_files::append(path).with_context(|| format!("cannot write {}", path.display()))
     };
     let mut display = Display {
         args,
@@ -59,6 +55,8 @@ pub fn serve(
     };
     let mut extender =
         Extender::start(options, || args.connection.watch(&|note| audience.tell(note)))?;
+    // Only now has the kubeconfig been read.
+    user_files::check_outputs(&args.log)?;
 
     let began = Instant::now();
     while !audience.wants_end() && args.length.is_none_or(|length| began.elapsed() < length.0) {
@@ -106,7 +104,8 @@ fn options_of(args: &ServeArgs, mut custom: Option<Recoverable>) -> anyhow::Resu
 }
 
 fn read_plan(path: &Path) -> anyhow::Result<Plan> {
-    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let bytes =
+        user_files::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     // PowerShell redirects output as UTF-16, with a byte order mark.
     let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
     Plan::parse(&text).with_context(|| {
