@@ -145,16 +145,21 @@ fn back_up(
     rename_to_backup(path).map(Some)
 }
 
-/// Refuses to replace an input, unless it is a file of the earlier study in this folder, such as its `study.yaml`.
+/// Refuses to replace an input, unless the earlier study in this folder has written it.
 ///
-/// Such a file is updated in place, and [`back_up`] keeps it if it was edited.
+/// Users edit the folder's `study.yaml` or suite and run it, so these files are updated even then. [`back_up`] keeps the edit.
 fn check_no_input_is_replaced(
     folder: &Path,
     earlier: &[OutputEntry],
     outputs: &[Output],
 ) -> anyhow::Result<()> {
     for entry in earlier {
-        user_files::forget_input(&folder.join(&entry.name));
+        let path = folder.join(&entry.name);
+        let defines_study = entry.name.ends_with(".yaml") || entry.name.ends_with(".py");
+        let is_as_written = || fs::read(&path).is_ok_and(|found| sha256(&found) == entry.sha256);
+        if user_files::check_output(&path).is_err() && (defines_study || is_as_written()) {
+            user_files::forget_input(&path);
+        }
     }
     for output in outputs {
         let path = folder.join(&output.name);

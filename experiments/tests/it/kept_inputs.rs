@@ -1,7 +1,5 @@
 //! No file of a report, a figure or a study replaces an input.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::fs;
 
 use crate::site::Site;

@@ -17,6 +17,9 @@ const OUTPUT_HEADERS: [&str; 4] = [
     "machine,type,requested,ready,returned,cause,",
 ];
 
+/// Enough for the first two rows of a table.
+const START_BYTES: u64 = 1 << 16;
+
 /// Whether the command line has `--trace`. The option's value does not tell, because it has a default.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TraceOption {
@@ -46,7 +49,13 @@ impl Args for TraceOption {
 
 /// Refuses to replace a file that `--trace` could read, unless a replay has written it.
 pub(super) fn refuse_trace(option: &str, path: &Path) -> anyhow::Result<()> {
-    if path.is_file() && !is_earlier_output(path) && traces::internal::looks_like_trace(path) {
+    if !path.is_file() {
+        return Ok(());
+    }
+
+    let start = start_of(path);
+    let is_earlier_output = OUTPUT_HEADERS.iter().any(|header| start.starts_with(header));
+    if !is_earlier_output && (is_table(&start) || traces::internal::looks_like_trace(path)) {
         let path = path.display();
         bail!(
             "--{option} names an output, and would replace the table `{path}`; to replay that table, use \
@@ -56,10 +65,16 @@ pub(super) fn refuse_trace(option: &str, path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn is_earlier_output(path: &Path) -> bool {
-    OUTPUT_HEADERS.iter().any(|header| {
-        let mut start = vec![0; header.len()];
-        File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
-            && start == header.as_bytes()
+/// Returns the beginning of a file. A file that cannot be read is no trace, and so counts as empty.
+fn start_of(path: &Path) -> String {
+    let mut bytes = Vec::new();
+    let _ = File::open(path).and_then(|file| file.take(START_BYTES).read_to_end(&mut bytes));
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Whether a text begins with two rows of at least three fields. `--columns` can make a job table of any such text.
+fn is_table(start: &str) -> bool {
+    [',', ';', '\t', '|'].into_iter().any(|delimiter| {
+        start.lines().take(2).filter(|row| row.split(delimiter).count() >= 3).count() == 2
     })
 }

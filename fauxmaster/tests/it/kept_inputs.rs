@@ -124,7 +124,8 @@ fn without_a_trace_a_job_table_is_not_taken_for_an_output() {
     let batsim = "job_id,workload_name,submission_time,requested_number_of_resources,requested_time,success,\
         starting_time,execution_time";
     site.write("batsim.csv", [batsim, "1,w0,0,1,10,1,0,5"]);
-    for table in ["jobs.csv", "link.csv", "log.swf", "batsim.csv"] {
+    site.write("own-names.csv", ["nr;eingang;dauer;kerne", "1;0;60;4"]);
+    for table in ["jobs.csv", "link.csv", "log.swf", "batsim.csv", "own-names.csv"] {
         for option in ["jobs", "tasks"] {
             refuses(
                 &site,
