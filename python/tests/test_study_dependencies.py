@@ -319,8 +319,7 @@ def test_collected_results_reach_the_script_while_other_state_stays_private(proj
         }
     )
     policy = project.policy("import helper", "helper.sign()")
-    with pytest.warns(UserWarning, match="helper.SIGNS in a way that cannot be passed on"):
-        study = project.study(policy, seeds=2, with_inputs=True)
+    study = project.study(policy, seeds=2, with_inputs=True)
     assert last_value(study) == LONG_FIRST
     assert sys.modules["helper"].SEEN and sys.modules["helper"].SIGNS == [-1]
     in_new_process = project.policy("import helper", "helper.sign()")
@@ -329,7 +328,7 @@ def test_collected_results_reach_the_script_while_other_state_stays_private(proj
     assert fm.verify("out")
 
 
-@pytest.mark.filterwarnings("ignore:.*differs from a fresh import", "ignore:several runs have set")
+@pytest.mark.filterwarnings("ignore:.*differs from a fresh import")
 def test_a_variable_that_only_looks_write_only_keeps_its_aliases_and_stays_in_the_key(project):
     project.write(
         {

@@ -37,8 +37,7 @@ pub struct Code {
 pub struct Call<'a> {
     /// The name of the policy, which may be built in.
     pub policy: &'a str,
-    /// The values that the study gives to parameters of the policy. If this process has planned the run, the key `#turn`
-    /// has the run's place among the others.
+    /// The values that the study gives to parameters of the policy.
     pub parameters: &'a Map,
     /// Whether the run is a replay.
     pub is_replay: bool,

@@ -19,8 +19,6 @@ use super::inputs::{FRAMES, copies_in, frames_in};
 use super::plan::Plan;
 use super::reads::Reads;
 use super::report::Manifest;
-use super::runner::Job;
-use super::turns::{Turn, Turns};
 use crate::manifest::{COMMIT, OwnPolicies};
 use crate::output::sha256;
 use crate::verify::TraceChanged;
@@ -128,7 +126,6 @@ pub(super) struct Lab<'h> {
     told: Mutex<BTreeSet<String>>,
     /// By the hash of their requests.
     setups: Mutex<BTreeMap<String, Arc<Setup>>>,
-    turns: Mutex<Turns>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -151,7 +148,6 @@ impl<'h> Lab<'h> {
             inputs: Mutex::default(),
             told: Mutex::default(),
             setups: Mutex::default(),
-            turns: Mutex::default(),
         })
     }
 
@@ -194,13 +190,6 @@ impl<'h> Lab<'h> {
             // Only the first reading of a trace records its files.
             *lock(&self.inputs) = inputs;
         })
-    }
-
-    /// Lets the user's code know the order of these runs.
-    pub(super) fn number_runs(&self, jobs: &[&Job]) {
-        if self.host.code().is_some() {
-            *lock(&self.turns) = Turns::of(jobs);
-        }
     }
 
     /// Returns the input files that were read so far.
@@ -394,12 +383,9 @@ impl<'h> Lab<'h> {
         let setup = self.setup_of(request);
         let input = self.input(&setup)?;
         let follows = self.follows_records && fauxmaster::kube::real::is_named(setup.policy());
-        let turn = lock(&self.turns).turn_of(&request.id(seed));
-        let mut parameters = request.parameters.clone();
-        parameters.extend(turn.map(|turn| (Turn::KEY.to_owned(), serde_json::json!(turn))));
         let call = Call {
             policy: setup.policy(),
-            parameters: &parameters,
+            parameters: &request.parameters,
             is_replay: request.run == Run::Replay,
             reads,
         };
@@ -412,9 +398,6 @@ impl<'h> Lab<'h> {
             }
             false => setup.run_afresh(&input, seed, &afresh),
         }));
-        if let Some(turn) = turn {
-            lock(&self.turns).end(turn);
-        }
         // A replay that was stopped has a report of the time up to there.
         ensure!(!self.host.is_stopped(), "stopped");
         ran.unwrap_or_else(|panic| {

@@ -9,7 +9,6 @@
 //!   `variables`: whether a factor that is used as `${NAME}` also sets an option.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
-//!   `turns`: the order in which a host passes on what that code collects.
 //! - `runner`: does the runs of studies and of presets. `bundle`, `submission` and `on_cell`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words.
@@ -43,7 +42,6 @@ mod store;
 mod submission;
 mod table;
 mod traps;
-mod turns;
 mod variables;
 mod verify;
 mod view;
@@ -216,8 +214,7 @@ pub(crate) fn run_all(
     let jobs = plan.jobs();
     let to_do = ToDo::of(&jobs, &store);
     to_do.notes().for_each(|note| host.note(&note));
-    let ToDo { missing, outdated, .. } = to_do;
-    lab.number_runs(&missing);
+    let ToDo { missing, outdated } = to_do;
     let earlier = Plan::read(&args.out).ok();
     let mut status = Status {
         run_count: jobs.len(),

@@ -25,9 +25,6 @@ pub struct Reads {
     pub directory: Option<String>,
     /// What the code does whose result cannot be tracked, such as "mine starts another program".
     pub untracked: BTreeSet<String>,
-    /// The variables of the user's modules that the run has added to. A run that is reused does not do so again.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub collected_in: BTreeSet<String>,
 }
 
 impl Reads {
@@ -38,7 +35,6 @@ impl Reads {
         }
         self.directory = self.directory.take().or(other.directory);
         self.untracked.extend(other.untracked);
-        self.collected_in.extend(other.collected_in);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -70,8 +66,6 @@ pub(super) struct ToDo<'j> {
     pub missing: Vec<&'j Job>,
     /// The missing runs that have a stored result which cannot be trusted, by the reason.
     pub outdated: BTreeMap<String, Vec<&'j Job>>,
-    /// The variables that the reused runs added to when they were done.
-    pub not_collected: BTreeSet<String>,
 }
 
 impl<'j> ToDo<'j> {
@@ -80,9 +74,7 @@ impl<'j> ToDo<'j> {
         let mut current = BTreeMap::new();
         for job in jobs {
             if let Some(record) = store.read(&job.id) {
-                let reads = record.header().reads;
-                let Some(reason) = reads.why_outdated(&mut current) else {
-                    to_do.not_collected.extend(reads.collected_in);
+                let Some(reason) = record.header().reads.why_outdated(&mut current) else {
                     continue;
                 };
                 to_do.outdated.entry(reason).or_default().push(job);
@@ -92,15 +84,10 @@ impl<'j> ToDo<'j> {
         to_do
     }
 
-    /// Tells the user why stored runs are not reused, and what the reused runs leave out.
+    /// Tells the user why stored runs are not reused.
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let repeated = self.outdated.iter().map(|(reason, jobs)| {
+        self.outdated.iter().map(|(reason, jobs)| {
             format!("{} must be repeated, because {reason}", counted(jobs.len(), "stored run"))
-        });
-        let variables = Vec::from_iter(self.not_collected.iter().map(String::as_str)).join(", ");
-        let left_out = (!variables.is_empty()).then(|| {
-            format!("reused runs add nothing to {variables}; to repeat them, delete the subfolder `runs`")
-        });
-        repeated.chain(left_out)
+        })
     }
 }

@@ -135,10 +135,10 @@ def benchmark(
         cases=",".join(cases) or None,
         quick=quick,
         scores_only=scores_only,
-        threads=threads,
+        threads=1 if host.collects else threads,
         **options,
     )
-    with host.collector.during_study(), named_in_python(), Bar("runs") as bar:
+    with named_in_python(), Bar("runs") as bar:
         return Scorecard(
             names[0], _of(out, _native.study_benchmark([*given, "--", *sbatch], host, bar.show), host)
         )

@@ -17,13 +17,11 @@ from dataclasses import replace
 from types import ModuleType
 from typing import Any
 
-from . import _passed_on
 from ._code import StoredCode
-from ._collectors import Collecting
 from ._hidden_inputs import HiddenInputs, hidden_inputs
 from ._module_state import changed_attributes, have_shared_parts, is_faithful_copy
 from ._modules import Importer, Imports
-from ._places import is_installed, own_modules
+from ._places import own_modules
 from ._policy_files import module_name
 from ._reads import Reads, SideEffect, Trial, Watcher
 from ._source import Script, script_of
@@ -38,33 +36,6 @@ class _ChangedModuleError(Exception):
 def capture(function: Any, name: str, distributions: Mapping[str, list[str]]) -> StoredCode:
     """Capture a function. `distributions` maps top-level modules to the distributions that provide them."""
     return _capture_script(_script_with_one_copy_of_each_value(function, name), name, distributions)
-
-
-def capture_for_study(function: Any, name: str, distributions: Mapping[str, list[str]]) -> StoredCode:
-    """Capture a function without the state of earlier studies, so that its runs can collect results."""
-    with _passed_on.hidden():
-        script = _script_with_one_copy_of_each_value(function, name)
-        updates = hidden_inputs(script.text(), _imports_of(script)).updates
-        copied = _copied_variables(script, getattr(function, "__module__", None))
-    with _passed_on.hidden(updates):
-        return replace(capture(function, name, distributions), collecting=Collecting(updates, copied))
-
-
-def _copied_variables(script: Script, own_module: str | None) -> dict[str, str]:
-    """Return the module of each variable that a script has copied from outside the function's own file."""
-    values = {
-        name: script.values[name] for name in (script.parts.keys() & script.values) - script.places.keys()
-    }
-    homes = {}
-    for _, module in sorted(sys.modules.copy().items()):
-        # Any other access would load a lazy module.
-        variables = object.__getattribute__(module, "__dict__") if isinstance(module, ModuleType) else {}
-        home = variables.get("__name__")
-        for name in values.keys() & variables.keys():
-            is_other_file = "__file__" in variables and home not in ("__main__", own_module)
-            if variables[name] is values[name] and is_other_file and not is_installed(home):
-                homes[name] = str(home)
-    return homes
 
 
 def capture_file(function: Any, label: str, name: str, distributions: Mapping[str, list[str]]) -> StoredCode:
@@ -105,6 +76,7 @@ def _capture_script(
             *([obstacle] if obstacle else []),
             *(f"imports the unversioned package {module}" for module in unknown),
         ],
+        collectors=hidden.collectors if has_caller else [],
         named_files=hidden.named_files,
     )
     if missing := script.missing or _lost_in_copy(script, code):
@@ -193,7 +165,7 @@ def _add_assignments(
             if function_name:
                 warn(message)
             raise _ChangedModuleError(name)
-        if function_name:
+        if function_name and name not in hidden.collectors:
             note(message)
 
 

@@ -15,7 +15,7 @@ from importlib import metadata
 from types import ModuleType
 from typing import Any
 
-from ._collectors import Collecting, Collection
+from ._collectors import Collecting
 from ._hidden_inputs import THROUGH_COMPILED_CODE
 from ._modules import Importer, Module
 from ._reads import Reads, Watcher
@@ -42,8 +42,8 @@ class StoredCode:
     """What the code does that keeps its runs from being reused."""
     named_files: list[str] = field(default_factory=list)
     """The existing files whose paths are in the source. Some libraries look for a file before opening it."""
-    collecting: Collecting | None = None
-    """How to pass on what the runs collect to the script that has started the study. This is not stored."""
+    collectors: list[str] = field(default_factory=list)
+    """The variables of the user's modules in which the code collects results for its caller."""
     label: str = ""
     """The name of the policy in the study, if that is `FILE.py:NAME` and not the name in the source."""
 
@@ -54,8 +54,8 @@ class StoredCode:
 
     def details(self) -> dict[str, Any]:
         """Return all that `files` lacks, as JSON."""
-        details = asdict(replace(self, collecting=None))
-        del details["source"], details["collecting"]
+        details = asdict(self)
+        del details["source"]
         for module in details["modules"].values():
             del module["text"]
         return details
@@ -63,8 +63,6 @@ class StoredCode:
     @classmethod
     def restored(cls, details: Mapping[str, Any], files: Mapping[str, str]) -> StoredCode:
         """Read what `details` and `files` have returned."""
-        # Only release 0.5 wrote this key.
-        details = {key: value for key, value in details.items() if key != "collectors"}
         stored = cls(source=files[f"{details['name']}.py"].removesuffix("\n"), **details)
         modules = {
             name: Module(text=files[_path_of(name, module["is_package"])], **module)
@@ -86,7 +84,7 @@ class StoredCode:
             advice = f"verify(..., [{self.name}])"
             raise ValueError(f"the manifest does not have {names}, which {self.name} uses: {advice}")
 
-    def rebuild(self, reads: Reads, relocation: Relocation, collection: Collection | None = None) -> Any:
+    def rebuild(self, reads: Reads, relocation: Relocation, collecting: Collecting | None = None) -> Any:
         """Run the source, and return what it defines. The files that this code reads are added to `reads`."""
         self.check_complete()
         watcher = Watcher(self.name, reads, relocation)
@@ -95,11 +93,11 @@ class StoredCode:
         if any(THROUGH_COMPILED_CODE in action for action in self.untracked):
             for file in self.named_files:
                 watcher.opened(file, os.O_RDONLY)
-        module = self.execute(watcher, relocation, collection)
+        module = self.execute(watcher, relocation, collecting)
         return getattr(module, "_instance" if hasattr(module, "_instance") else self.name)
 
     def execute(
-        self, watcher: Watcher, relocation: Relocation, collection: Collection | None = None
+        self, watcher: Watcher, relocation: Relocation, collecting: Collecting | None = None
     ) -> ModuleType:
         """Run the source in a new module. Its definitions keep the files and lines that they come from."""
         # A module, because decorators and pickles look up the module of a function.
@@ -118,9 +116,8 @@ class StoredCode:
                 ast.increment_lineno(statement, origin.line - origin.first_line_in_script)
             code = compile(ast.Module([statement], []), file, "exec", __future__.annotations.compiler_flag)
             exec(code, vars(module))
-        if collection:
-            collection.watch_source(module)
-            importer.report_imports(collection.watch_modules)
+        if collecting and not self.shares_modules:
+            collecting.begin(importer.load)
         return module
 
 

@@ -149,7 +149,7 @@ def verify(
                 found = _native.study_verify(str(absolute), sample, threads, host, bar.show)
             return Verification(dict(json.loads(found)))
 
-        functions = [host.policy(name, {}, Reads(), None) for name in host.policy_keys]
+        functions = [host.policy(name, {}, Reads(), []) for name in host.policy_keys]
         with Bar("trials and packings") as bar:
             files = _native.verify(os.fspath(folder), functions, _threads(threads, functions), bar.show)
     return Verification(dict(files))

@@ -9,14 +9,14 @@ import re
 import sys
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from importlib import metadata
 from typing import Any
 
 from . import _native, _policy_files
-from ._capture import capture, capture_file, capture_for_study
+from ._capture import capture, capture_file
 from ._code import StoredCode
-from ._collectors import Collection, Collector
+from ._collectors import Collecting
 from ._hooks import is_class_policy
 from ._metric_functions import MetricFunction, measure
 from ._modules import is_importing_a_copy
@@ -43,10 +43,7 @@ def version(package: str) -> str:
 
 
 def store(
-    policies: Sequence[Policy],
-    metrics: Mapping[str, MetricFunction],
-    consequence: str,
-    is_study: bool = False,
+    policies: Sequence[Policy], metrics: Mapping[str, MetricFunction], consequence: str
 ) -> dict[str, StoredCode]:
     """Write policies and metric functions down.
 
@@ -66,7 +63,7 @@ def store(
     stored: dict[str, StoredCode] = {}
     for name, function in functions.items():
         if not _policy_files.is_named(name):
-            stored[name] = (capture_for_study if is_study else capture)(function, name, distributions)
+            stored[name] = capture(function, name, distributions)
             continue
         identifier = name.partition(":")[2]
         while identifier in functions or any(code.name == identifier for code in stored.values()):
@@ -115,7 +112,8 @@ class Host:
         code: Any = (plan or {}).get("code")
         self._policies: dict[str, Any] = own["policies"] if own else {}
         self.given = dict(given or {})
-        self.collector = Collector({})
+        self.collects = False
+        """Whether the runs collect results in the modules of this process, so that they must take turns."""
         self._originals: Sequence[Policy] = ()
         self._metrics: Mapping[str, MetricFunction] = {}
         self._relocation = relocation or Relocation()
@@ -160,10 +158,7 @@ class Host:
             return cls()
 
         stored = store(
-            policies,
-            metrics,
-            "its runs are never reused, and verify needs it: verify(..., [{name}])",
-            is_study=True,
+            policies, metrics, "its runs are never reused, and verify needs it: verify(..., [{name}])"
         )
         files: dict[str, str] = {}
         for path, text in (file for code in stored.values() for file in code.files().items()):
@@ -190,21 +185,17 @@ class Host:
         incomplete = {name: function for name, function in functions.items() if stored[name].missing}
         host = cls({"own_policies": describe(policies, stored), "code": code}, incomplete)
         host._originals, host._metrics = policies, metrics
-        host.collector = Collector(
-            {name: code.collecting for name, code in stored.items() if code.collecting}
-        )
+        host.collects = any(code.collectors for code in stored.values())
         return host
 
     def with_files(self, names: Sequence[str], with_inputs: bool) -> Host:
         """Make the host of a new study that also names policies as `FILE.py:NAME`."""
-        host = Host.of([*self._originals, *map(resolve, names)], self._metrics, with_inputs)
-        host.collector = self.collector
-        return host
+        return Host.of([*self._originals, *map(resolve, names)], self._metrics, with_inputs)
 
     @property
     def shares_functions(self) -> bool:
-        """Whether runs share a function or a module, which may keep state between calls."""
-        return bool(self.given) or any(code.shares_modules for code in self._stored.values())
+        """Whether runs share a function, which may keep state between calls, or variables for results."""
+        return bool(self.given) or self.collects
 
     @property
     def obstacle(self) -> str | None:
@@ -222,74 +213,54 @@ class Host:
             if name not in self.given:
                 code.check_complete()
 
-    def function(self, name: str, reads: Reads, collection: Collection | None) -> Any:
+    def function(self, name: str, reads: Reads, collections: list[Collecting]) -> Any:
         """Return a policy or a metric function for one run. It is rebuilt from its source, if possible."""
         if name not in self.given:
-            return self._stored[name].rebuild(reads, self._relocation, collection)
+            collections.append(Collecting(self._stored[name].collectors if self.collects else ()))
+            return self._stored[name].rebuild(reads, self._relocation, collections[-1])
         given = self.given[name]
         return deepcopy(given) if is_class_policy(given) else given
 
     def policy(
-        self, name: str, parameters: Mapping[str, Any], reads: Reads, collection: Collection | None
+        self, name: str, parameters: Mapping[str, Any], reads: Reads, collections: list[Collecting]
     ) -> Policy:
         """Return a built-in or a custom policy for one run."""
         if name not in self._policies:
             return resolve(name)
-        function = with_parameters(self.function(name, reads, collection), parameters)
+        function = with_parameters(self.function(name, reads, collections), parameters)
         policy = resolve(function, None if name in self.given else self._policies[name]["asked"])
         # Spot checks are further calls, which would change the results of an older study's score with state.
         return replace(policy, name=name, is_in_study=True, checks_class=self.code is not None)
 
     def begin_run(self, policy: str, parameters: str) -> Run:
         """Begin a run of a policy, whose parameters are given as JSON."""
-        values = json.loads(parameters)
-        turn = Turn(**values.pop("#turn")) if "#turn" in values else None
-        if turn:
-            self.collector.pass_on(turn.first_unfinished)
-        return Run(self, policy, values, turn)
-
-
-@dataclass(frozen=True)
-class Turn:
-    """The place of a run among the others. `Turn` in the crate `experiments` explains the fields."""
-
-    position: int
-    first_unfinished: int
+        return Run(self, policy, json.loads(parameters))
 
 
 class Run:
     """The user's code during one run of a study."""
 
-    def __init__(self, host: Host, policy: str, parameters: Mapping[str, Any], turn: Turn | None) -> None:
-        """Without a turn, the code is only checked or explained, and collects nothing."""
+    def __init__(self, host: Host, policy: str, parameters: Mapping[str, Any]) -> None:
         self._host = host
-        self._turn = turn
         self._policy = policy
         self._parameters = parameters
         self._reads = Reads()
-        self._collections: list[Collection] = []
-
-    def _collection(self, function: str) -> Collection | None:
-        collection = self._host.collector.collection(function) if self._turn else None
-        if collection:
-            self._collections.append(collection)
-        return collection
+        self._collections: list[Collecting] = []
 
     def policy(self) -> Policy:
         """Return the run's policy."""
-        return self._host.policy(self._policy, self._parameters, self._reads, self._collection(self._policy))
+        return self._host.policy(self._policy, self._parameters, self._reads, self._collections)
 
     def measure(self, replayed: dict[str, Any]) -> list[tuple[str, float]]:
         """Return the names and values that the metric functions compute from a finished replay."""
         replay = replay_of(replayed)
         numbers: dict[str, float] = {}
         for name in self._host.metric_names:
-            numbers |= measure(self._host.function(name, self._reads, self._collection(name)), name, replay)
+            numbers |= measure(self._host.function(name, self._reads, self._collections), name, replay)
         return list(numbers.items())
 
     def finish(self) -> str:
         """Pass on what the code has collected, and return what it has read, as JSON."""
-        if self._turn:
-            for collection in self._collections:
-                self._reads.collected_in |= self._host.collector.receive(self._turn.position, collection)
+        for collecting in self._collections:
+            collecting.end()
         return self._reads.to_json()

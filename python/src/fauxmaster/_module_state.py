@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 
-LOCK_TYPES = (type(threading.Lock()), type(threading.RLock()))
+_LOCK_TYPES = (type(threading.Lock()), type(threading.RLock()))
 
 
 def changed_attributes(imported: ModuleType, fresh: ModuleType, is_used: Callable[[str], bool]) -> list[str]:
@@ -20,20 +20,14 @@ def changed_attributes(imported: ModuleType, fresh: ModuleType, is_used: Callabl
     for name, value in vars(imported).items():
         if name.startswith("__") or not name.isidentifier() or not is_used(name):
             continue
-        if name not in vars(fresh) or not is_same(value, vars(fresh)[name]):
+        try:
+            is_same = name in vars(fresh) and _Comparison(_parts).same(value, vars(fresh)[name])
+        except Exception:
+            # The value is opaque, so it may differ.
+            is_same = False
+        if not is_same:
             changed.append(name)
     return changed
-
-
-def is_same(left: Any, right: Any) -> bool:
-    """Return whether two values are alike, although they may come from two copies of a module."""
-    if type(left) is type(right) and type(left) in (int, float, str) and left == right != 0:
-        return True
-    try:
-        return _Comparison(_parts).same(left, right)
-    except Exception:
-        # The value is opaque, so it may differ.
-        return False
 
 
 def have_shared_parts(values: list[Any]) -> bool:
@@ -120,7 +114,7 @@ def _parts(value: Any) -> list[Any]:
         return [value.__bases__, dict(sorted(own.items()))]
     if isinstance(value, property):
         return [value.fget, value.fset]
-    if isinstance(value, LOCK_TYPES):
+    if isinstance(value, _LOCK_TYPES):
         return []
     if hasattr(value, "__wrapped__"):
         return [value.__wrapped__]

@@ -8,7 +8,7 @@ import os
 import sys
 import threading
 import tokenize
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from importlib.machinery import ModuleSpec, PathFinder
@@ -116,14 +116,8 @@ class Importer:
         self._watcher = watcher
         self._relocation = relocation
         self._imported: dict[str, ModuleType] = {}
-        self._on_import: Callable[[Iterable[ModuleType]], None] | None = None
         self.builtins = vars(builtins) | watcher.builtin_names() | {"__import__": self._import}
         """The built-in names for code whose imports and files go through this importer."""
-
-    def report_imports(self, on_import: Callable[[Iterable[ModuleType]], None]) -> None:
-        """Call a function with all modules now, and again after each further import is complete."""
-        self._on_import = on_import
-        on_import(self._imported.values())
 
     def load(self, name: str) -> ModuleType:
         """Return the private copy of one of the user's modules."""
@@ -134,8 +128,6 @@ class Importer:
                 self._execute(name)
                 if parent:
                     setattr(parent, last, self._imported[name])
-                if self._on_import and not is_importing_a_copy.get():
-                    self._on_import(self._imported.values())
             return self._imported[name]
 
     def _execute(self, name: str) -> None:

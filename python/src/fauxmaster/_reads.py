@@ -51,11 +51,10 @@ class Reads:
     files: dict[str, str | None] = field(default_factory=dict)
     directory: str | None = None
     untracked: set[str] = field(default_factory=set)
-    collected_in: set[str] = field(default_factory=set)
 
     def to_json(self) -> str:
         """Return the form that the native part reads."""
-        return json.dumps(vars(self), default=sorted)
+        return json.dumps(vars(self) | {"untracked": sorted(self.untracked)})
 
 
 class Watcher:

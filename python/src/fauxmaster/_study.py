@@ -163,14 +163,14 @@ def study(
         quick=quick,
         with_inputs=with_inputs,
         dry_run=dry_run,
-        threads=threads,
+        threads=1 if host.collects else threads,
         on=on,
         bundle=bundle,
         retries=retries,
         detach=detach,
         print_commands=print_commands,
     )
-    with host.collector.during_study(), named_in_python(), Bar("runs") as bar:
+    with named_in_python(), Bar("runs") as bar:
         return _of(out, _native.study_run(path, text, [*options, "--", *sbatch], host, bar.show), host)
 
 
