@@ -48,8 +48,7 @@ fn a_study_updates_its_own_files_but_no_other_input() {
     assert!(site.rows("out/results.csv").iter().any(|row| row["seed"] == "2"));
 
     fs::copy(site.path("log.swf"), site.path("out/mine.csv")).unwrap();
-    let figure =
-        "vary: { policy: [best-fit, e-pvm] }, figures: [{ name: mine, x: policy, y: wait_s.mean }]";
+    let figure = "vary: { policy: [best-fit, e-pvm] }, figures: [{ name: mine, x: policy, metric: wait_s.mean }]";
     site.write(
         "study.yaml",
         &STUDY.replace("log.swf", "out/mine.csv").replace("figures: []", figure),
