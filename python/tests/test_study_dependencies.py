@@ -299,6 +299,7 @@ def test_a_benchmark_notices_a_changed_file_too(project):
     assert [reused(1), reused(1), reused(-1)] == [0, 2, 1]
 
 
+@pytest.mark.filterwarnings("ignore:.*own copies of helper.SIGNS")
 @pytest.mark.parametrize(
     ("empty", "collect"),
     [("[]", "SEEN.append(1)"), ("{}", "SEEN[1] = SEEN.get(1, 0)"), ("0", "global SEEN; SEEN += 1")],

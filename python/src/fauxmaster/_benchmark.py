@@ -13,6 +13,7 @@ import pyarrow as pa
 from . import _native
 from ._host import Host
 from ._options import named_in_python, written
+from ._passed_on import additions_hidden
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
 from ._study import Study, _of, _plain
@@ -100,6 +101,7 @@ class Scorecard:
         return f"<fauxmaster.Scorecard of {self.policy} in {self.study.folder}>"
 
 
+@additions_hidden()
 def benchmark(
     policy: PolicyLike = "shape-fit",
     *,

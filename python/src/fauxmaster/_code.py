@@ -18,6 +18,7 @@ from typing import Any
 from ._collectors import Collecting
 from ._hidden_inputs import THROUGH_COMPILED_CODE
 from ._modules import Importer, Module
+from ._passed_on import STORED_SOURCE, Watch
 from ._reads import Reads, Watcher
 from ._source import Origin
 from ._stored_inputs import Relocation
@@ -84,7 +85,13 @@ class StoredCode:
             advice = f"verify(..., [{self.name}])"
             raise ValueError(f"the manifest does not have {names}, which {self.name} uses: {advice}")
 
-    def rebuild(self, reads: Reads, relocation: Relocation, collecting: Collecting | None = None) -> Any:
+    def rebuild(
+        self,
+        reads: Reads,
+        relocation: Relocation,
+        collecting: Collecting | None = None,
+        watch: Watch | None = None,
+    ) -> Any:
         """Run the source, and return what it defines. The files that this code reads are added to `reads`."""
         self.check_complete()
         watcher = Watcher(self.name, reads, relocation)
@@ -93,11 +100,15 @@ class StoredCode:
         if any(THROUGH_COMPILED_CODE in action for action in self.untracked):
             for file in self.named_files:
                 watcher.opened(file, os.O_RDONLY)
-        module = self.execute(watcher, relocation, collecting)
+        module = self.execute(watcher, relocation, collecting, watch)
         return getattr(module, "_instance" if hasattr(module, "_instance") else self.name)
 
     def execute(
-        self, watcher: Watcher, relocation: Relocation, collecting: Collecting | None = None
+        self,
+        watcher: Watcher,
+        relocation: Relocation,
+        collecting: Collecting | None = None,
+        watch: Watch | None = None,
     ) -> ModuleType:
         """Run the source in a new module. Its definitions keep the files and lines that they come from."""
         # A module, because decorators and pickles look up the module of a function.
@@ -118,6 +129,9 @@ class StoredCode:
             exec(code, vars(module))
         if collecting and not self.shares_modules:
             collecting.begin(importer.load)
+        if watch:
+            importer.report_modules(watch.begin)
+            watch.begin({STORED_SOURCE: module})
         return module
 
 

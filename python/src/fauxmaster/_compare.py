@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -16,9 +15,11 @@ from ._display import Svg, Text
 from ._folders import by_name, restored
 from ._host import describe, store
 from ._options import named_in_python, written
+from ._passed_on import additions_hidden
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._reads import Reads
+from ._warnings import warn
 
 _MANY_TASKS = 10_000
 """With fewer, a comparison takes no time anyway."""
@@ -79,6 +80,7 @@ class Verification:
         return Text(self)._repr_html_()
 
 
+@additions_hidden()
 def compare(
     cell: Cell | str,
     policies: PolicyLike | Sequence[PolicyLike],
@@ -120,6 +122,7 @@ def compare(
     return Comparison(Path(out), json.loads(compared["results"]), compared["summary"])
 
 
+@additions_hidden()
 def verify(
     folder: str | os.PathLike[str],
     policies: Sequence[PolicyLike] = (),
@@ -168,10 +171,10 @@ def _own_policies(cell: Cell, functions: Sequence[Policy]) -> dict[str, Any]:
         is_repeatable = first == second
         if is_repeatable and _could_be_by_class(cell, policy, first):
             text = f"{policy.name} scores alike by class: with @fauxmaster.by_class this is many times faster"
-            warnings.warn(text, stacklevel=3)
+            warn(text)
         if not is_repeatable:
             text = f"{policy.name} gave different answers when the same cell was packed again"
-            warnings.warn(text, stacklevel=3)
+            warn(text)
         own["policies"][policy.name]["is_repeatable"] = is_repeatable
     return own
 

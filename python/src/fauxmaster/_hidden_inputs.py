@@ -76,7 +76,8 @@ class HiddenInputs:
 def hidden_inputs(script: str, imports: Imports) -> HiddenInputs:
     """Search a script, and those parts of the user's modules that the script can reach."""
     of_script = list(ast.walk(ast.parse(script)))
-    nodes = _reachable([module.text for module in imports.modules.values()], of_script)
+    statements = _reachable([module.text for module in imports.modules.values()], of_script)
+    nodes = of_script + [node for statement in statements for node in ast.walk(statement)]
     named_files = sorted(text for text in _texts(nodes) if os.path.isfile(text) and not text.endswith(".py"))
 
     functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.Lambda)]
@@ -128,9 +129,16 @@ def _used_packages(nodes: list[ast.AST]) -> set[str]:
     }
 
 
-def _reachable(modules: list[str], of_script: list[ast.AST]) -> list[ast.AST]:
-    """Return all nodes of the sources, except those of plain functions that no reachable code names."""
+def reachable_statements(script: str, modules: list[str]) -> list[ast.stmt]:
+    """Return the top-level statements of a script, and those of the modules that the script can reach."""
+    tree = ast.parse(script)
+    return tree.body + _reachable(modules, list(ast.walk(tree)))
+
+
+def _reachable(modules: list[str], of_script: list[ast.AST]) -> list[ast.stmt]:
+    """Return the top-level statements of the modules, except plain functions that no reachable code names."""
     nodes = list(of_script)
+    statements: list[ast.stmt] = []
     waiting = [statement for text in modules for statement in statements_run_on_import(ast.parse(text))]
     while True:
         names = _identifiers(nodes) | _texts(nodes)
@@ -144,7 +152,8 @@ def _reachable(modules: list[str], of_script: list[ast.AST]) -> list[ast.AST]:
             or looks_up_names
         ]
         if not reached:
-            return nodes
+            return statements
+        statements += reached
         nodes += [node for statement in reached for node in ast.walk(statement)]
         waiting = [statement for statement in waiting if statement not in reached]
 

@@ -29,6 +29,7 @@ _PARAMETERS = {
     "provision": "cell",
     "on_events": "events, cell",
 }
+HOOKS = frozenset(_PARAMETERS)
 _SCORE_WITH_BASE = "task, machines, cell, base"
 
 

@@ -21,11 +21,13 @@ from ._hooks import is_class_policy
 from ._metric_functions import MetricFunction, measure
 from ._modules import is_importing_a_copy
 from ._parameters import parameter_names, with_parameters
+from ._passed_on import Variable, Watch
 from ._policy import Policy, asked, resolve
 from ._reads import Reads
 from ._replay import replay_of
 from ._stored_inputs import Relocation
 from ._traces import frame_folder
+from ._variables import watched_variables
 from ._warnings import PolicyNameError, note, warn
 
 
@@ -114,6 +116,7 @@ class Host:
         self.given = dict(given or {})
         self.collects = False
         """Whether the runs collect results in the modules of this process, so that they must take turns."""
+        self._watched: dict[str, list[Variable]] = {}
         self._originals: Sequence[Policy] = ()
         self._metrics: Mapping[str, MetricFunction] = {}
         self._relocation = relocation or Relocation()
@@ -186,6 +189,11 @@ class Host:
         host = cls({"own_policies": describe(policies, stored), "code": code}, incomplete)
         host._originals, host._metrics = policies, metrics
         host.collects = any(code.collectors for code in stored.values())
+        host._watched = {
+            name: watched_variables(function, stored[name])
+            for name, function in functions.items()
+            if name not in incomplete
+        }
         return host
 
     def with_files(self, names: Sequence[str], with_inputs: bool) -> Host:
@@ -213,16 +221,18 @@ class Host:
             if name not in self.given:
                 code.check_complete()
 
-    def function(self, name: str, reads: Reads, collections: list[Collecting]) -> Any:
+    def function(self, name: str, reads: Reads, collections: list[Collecting | Watch]) -> Any:
         """Return a policy or a metric function for one run. It is rebuilt from its source, if possible."""
         if name not in self.given:
-            collections.append(Collecting(self._stored[name].collectors if self.collects else ()))
-            return self._stored[name].rebuild(reads, self._relocation, collections[-1])
+            collecting = Collecting(self._stored[name].collectors if self.collects else ())
+            watch = Watch(self._watched.get(name, ()), collecting.variables)
+            collections += [watch, collecting]
+            return self._stored[name].rebuild(reads, self._relocation, collecting, watch)
         given = self.given[name]
         return deepcopy(given) if is_class_policy(given) else given
 
     def policy(
-        self, name: str, parameters: Mapping[str, Any], reads: Reads, collections: list[Collecting]
+        self, name: str, parameters: Mapping[str, Any], reads: Reads, collections: list[Collecting | Watch]
     ) -> Policy:
         """Return a built-in or a custom policy for one run."""
         if name not in self._policies:
@@ -245,7 +255,7 @@ class Run:
         self._policy = policy
         self._parameters = parameters
         self._reads = Reads()
-        self._collections: list[Collecting] = []
+        self._collections: list[Collecting | Watch] = []
 
     def policy(self) -> Policy:
         """Return the run's policy."""

@@ -8,7 +8,7 @@ import os
 import sys
 import threading
 import tokenize
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from importlib.machinery import ModuleSpec, PathFinder
@@ -116,6 +116,7 @@ class Importer:
         self._watcher = watcher
         self._relocation = relocation
         self._imported: dict[str, ModuleType] = {}
+        self._on_import: Callable[[dict[str, ModuleType]], None] | None = None
         self.builtins = vars(builtins) | watcher.builtin_names() | {"__import__": self._import}
         """The built-in names for code whose imports and files go through this importer."""
 
@@ -128,7 +129,14 @@ class Importer:
                 self._execute(name)
                 if parent:
                     setattr(parent, last, self._imported[name])
+                if self._on_import:
+                    self._on_import({name: self._imported[name]})
             return self._imported[name]
+
+    def report_modules(self, on_import: Callable[[dict[str, ModuleType]], None]) -> None:
+        """Call a function with the copies that exist now, and later with each further copy."""
+        self._on_import = on_import
+        on_import(self._imported)
 
     def _execute(self, name: str) -> None:
         source = self._sources[name]

@@ -14,6 +14,7 @@ import pyarrow as pa
 from . import _native, _speeds, _tables
 from ._display import Text
 from ._options import named_in_python, written
+from ._passed_on import additions_hidden
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
@@ -103,6 +104,7 @@ class Replay:
         return f"<fauxmaster.Replay by {report['policy']}: {hours:.2f} h of {report['trace']}>"
 
 
+@additions_hidden()
 def replay(
     trace: Any = "google-2011-4h",
     policy: PolicyLike = "borg-hybrid",

@@ -231,7 +231,7 @@ def _add_attributes(script: Script, name: str, of: type, definition: ast.AST) ->
 
 def _source(value: FunctionType | type) -> tuple[str, Origin]:
     """Return a definition with its place. In a notebook, only its methods say where a class is."""
-    for method in _methods(value) if isinstance(value, type) else []:
+    for method in methods_of(value) if isinstance(value, type) else []:
         code = method.__code__
         # After an edit and a reload, the cache would still have the old text.
         linecache.checkcache(code.co_filename)
@@ -250,7 +250,7 @@ def _used(
     value: FunctionType | type, definition: ast.FunctionDef | ast.ClassDef
 ) -> Iterator[tuple[str, Any]]:
     """Return the names from outside that a definition uses, with their values."""
-    functions = [value] if isinstance(value, FunctionType) else _methods(value)
+    functions = [value] if isinstance(value, FunctionType) else methods_of(value)
     if isinstance(value, type):
         # The body of a class runs in its module: attributes, and the decorators and defaults of methods.
         known = functions[0].__globals__ if functions else vars(sys.modules[value.__module__])
@@ -287,7 +287,7 @@ def _used(
         yield from ((name, known[name]) for name in sorted(outside) if name in known and name.isidentifier())
 
 
-def _methods(of: type) -> list[FunctionType]:
+def methods_of(of: type) -> list[FunctionType]:
     """Return the methods, without those that a decorator such as `dataclass` has made."""
     functions = [value for value in vars(of).values() if isinstance(value, FunctionType)]
     functions = [function for function in functions if not is_installed(function.__module__)]

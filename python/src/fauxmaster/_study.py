@@ -22,6 +22,7 @@ from ._hooks import is_class_policy
 from ._host import Host
 from ._metric_functions import MetricFunction, name_of_metric
 from ._options import named_in_python, written
+from ._passed_on import additions_hidden
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._traces import is_frame, jobs, named_as_in_a_study, saved
@@ -106,6 +107,7 @@ class Study:
         return f"<fauxmaster.Study in {self.folder}: {self.run_count:,} runs, {len(self.failures):,} failed>"
 
 
+@additions_hidden()
 def study(
     file: str | os.PathLike[str] | Mapping[str, Any] | None = None,
     /,
