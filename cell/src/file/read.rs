@@ -200,31 +200,26 @@ fn parse_record(line: u64, bytes: &[u8]) -> Result<Line, CellFileError> {
 }
 
 /// Parses the record in a line; an error names the field.
+///
+/// A second parser that does not track the field would read sound files faster, but every record's parser would
+/// be compiled twice.
 fn parse<T: for<'de> Deserialize<'de>>(line: u64, bytes: &[u8]) -> Result<T, CellFileError> {
-    serde_json::from_slice(bytes).map_err(|error| {
-        // Finding the field costs time, so that is only done after an error.
-        let mut json = serde_json::Deserializer::from_slice(bytes);
-        let problem = |error: &serde_json::Error| {
-            let text = error.to_string();
-            // The line number in the message is that of the text, not of the file.
-            let at = format!(" at line {} column {}", error.line(), error.column());
-            match text.strip_suffix(&at) {
-                Some(text) if error.column() > 0 => format!("{text} at column {}", error.column()),
-                _ => text,
-            }
-        };
-        match serde_path_to_error::deserialize::<_, T>(&mut json) {
-            Err(at) => CellFileError::Malformed {
-                line,
-                field: at.path().to_string(),
-                problem: problem(at.inner()),
-            },
-            // The record itself is complete, so the problem comes after it.
-            Ok(_) => {
-                CellFileError::Malformed { line, field: ".".to_owned(), problem: problem(&error) }
-            }
-        }
-    })
+    let mut json = serde_json::Deserializer::from_slice(bytes);
+    let record = serde_path_to_error::deserialize(&mut json)
+        .map_err(|error| malformed(line, error.path().to_string(), error.inner()))?;
+    json.end().map_err(|error| malformed(line, ".".to_owned(), &error))?;
+    Ok(record)
+}
+
+fn malformed(line: u64, field: String, error: &serde_json::Error) -> CellFileError {
+    let text = error.to_string();
+    // The line number in the message is that of the text, not of the file.
+    let position = format!(" at line {} column {}", error.line(), error.column());
+    let problem = match text.strip_suffix(&position) {
+        Some(text) if error.column() > 0 => format!("{text} at column {}", error.column()),
+        _ => text,
+    };
+    CellFileError::Malformed { line, field, problem }
 }
 
 impl CellFile {
