@@ -1,7 +1,6 @@
 # What a developer runs. `make` alone lists it; CI runs the same through .ci/run.
 #
-# Cargo honours CARGO_TARGET_DIR by itself, so programs are run through `cargo run`, not by their path; but for the one
-# that is built together with others, which `cargo run` would build again with the features that it needs alone.
+# Cargo honours CARGO_TARGET_DIR by itself, so programs are run through `cargo run`, not by their path.
 
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
@@ -19,14 +18,11 @@ KUBE := $(addprefix --kube-cases ,cases/kubernetes $(wildcard $(KUBE_REFERENCE)/
   $(addprefix --kube-decisions ,$(wildcard $(KUBE_REFERENCE)/kube-decisions/small $(KUBE_REFERENCE)/kube-decisions/preempt))
 KUBE_OUTSIDE := $(filter $(KUBE_REFERENCE)/%,$(KUBE))
 NAME_KUBE_OUTSIDE := $(if $(KUBE_OUTSIDE),@echo "also reading recordings of kube-scheduler: $(KUBE_OUTSIDE)")
-# Targets that build and then run once compile quickly, until `make build` has made the fully optimised programs.
-QUICK := --config .cargo/quick.toml
+# The targets use the quick build, until `make build` has made the fully optimised programs.
 TUNED := $(or $(CARGO_TARGET_DIR),target)/release/.tuned
 IS_TUNED := $(filter build,$(MAKECMDGOALS))$(wildcard $(TUNED))
-CARGO := cargo $(if $(IS_TUNED),,$(QUICK))
-EXPERIMENTS = $(CARGO) run --quiet --release --locked $(FEATURES) -p experiments --bin experiments --
-# One build for everything that the demo and a first look need.
-BUILD = $(CARGO) build --release --locked $(FEATURES) -p experiments -p fauxmaster
+BUILD := $(if $(IS_TUNED),cargo build --release --locked,scripts/quick-build.sh) -p experiments -p fauxmaster
+EXPERIMENTS := cargo run --quiet $(if $(IS_TUNED),--release) --locked -p experiments --bin experiments --
 
 .PHONY: help
 help: ## list these targets
@@ -47,18 +43,14 @@ build: setup ## the same, fully optimised
 	@touch $(TUNED)
 
 .PHONY: demo
-# Without PDF, Parquet, kube-binary, kube-client and mimalloc, whose crates would make the first build longer.
-demo: FEATURES := $(if $(IS_TUNED),,--no-default-features)
 demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
 	$(NAME_KUBE_OUTSIDE)
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
 
 .PHONY: benchmark
-# This shares most of its build with `make test`, and leaves out Parquet, kube-binary, kube-client and mimalloc.
-FIRST_RESULT := --config .cargo/first-result.toml --locked -p experiments --no-default-features --features pdf
-benchmark: EXPERIMENTS = cargo run $(if $(IS_TUNED),--release --locked -p experiments,$(FIRST_RESULT)) --
 benchmark: setup ## compare five policies by machines and by harm, on small workloads: out/benchmark/index.html
+	$(BUILD)
 	@$(EXPERIMENTS) benchmark --suite v2 --quick --brief --out out/benchmark
 
 .PHONY: benchmark-full
@@ -115,7 +107,7 @@ optimizer: ## build the optimizer, for `borgcfg dev up --optimize` and `optimize
 # `borgcfg` is where cargo puts it; a user of it has it in the PATH.
 .PHONY: cell
 cell: ## start a local cell of 3 masters and 4 borglets that runs real tasks; `borgcfg dev down` ends it
-	@scripts/cell.sh $(QUICK)
+	@scripts/cell.sh
 
 .PHONY: package
 package: ## make a Debian package and a .tar.gz of all programs: out/package

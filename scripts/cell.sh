@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
 # Builds the programs of a local cell, and starts it. `make cell` runs this.
 #
-# usage: scripts/cell.sh [OPTION OF CARGO…]
-#
 # A new cell keeps its data in the embedded store, which needs no C++. A cell that has its data in
 # RocksDB, as earlier versions made it, goes on with RocksDB.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. scripts/builds.sh
 
 # `borgcfg dev up` keeps the cell here.
 cell=${XDG_STATE_HOME:-${HOME:-}/.local/state}/cell-manager/dev
@@ -25,13 +24,14 @@ if has_rocksdb; then
     echo "The local cell in $cell has its data in RocksDB, so RocksDB is built too: the first time, that takes some minutes more."
     echo "To do without, end that cell with \`borgcfg dev down\`, which removes its data; \`make cell\` then starts a new one."
     scripts/setup.sh master
-    options=()
+    packages=("${full_build[@]}")
 else
     scripts/setup.sh
-    options=(--no-default-features)
+    packages=("${quick_build[@]}")
 fi
-cargo "$@" build --release --locked -p borgmaster -p borgcfg -p borglet "${options[@]}"
-scripts/static-init.sh "$@"
+# Naming the packages of the tests gives all dependencies the features that they have there.
+scripts/quick-build.sh "${packages[@]}" --bin borgmaster --bin borgcfg --bin borglet
+scripts/static-init.sh
 borgcfg=${CARGO_TARGET_DIR:-target}/release/borgcfg
 # A cell that is there keeps its policy.
 [[ -d $cell/masters ]] && is_new=false || is_new=true

@@ -2,7 +2,7 @@
 # Checks the Python package in python/ and the scripts in Python.
 #
 # usage: scripts/python.sh lint      ruff and the type checker
-#        scripts/python.sh install   builds the package in the dev profile, from the libraries of the test build
+#        scripts/python.sh install   builds the package in the quick build, from the libraries of the tests
 #        scripts/python.sh reference runs scripts/reference.py with the installed package
 #        scripts/python.sh examples  runs scripts/examples.py with the installed package, and passes options on
 #        scripts/python.sh test      runs the tests of the installed package and of the scripts

@@ -154,3 +154,31 @@ def test_ci_may_skip_only_if_there_is_no_shared_folder(in_clone, tmp_path):
     (tmp_path / "shared").mkdir()
     incomplete = in_clone(".ci/run")
     assert incomplete.returncode == 1 and "test-all with CI=true." in incomplete.stdout
+
+
+def test_the_quick_build_replaces_the_programs_in_the_release_folder_only_if_it_succeeds(tmp_path):
+    (tmp_path / "src").mkdir()
+    (tmp_path / "Cargo.toml").write_text('[package]\nname = "greet"\nedition = "2024"\n[workspace]\n')
+    (tmp_path / "Cargo.lock").write_text('version = 4\n[[package]]\nname = "greet"\nversion = "0.0.0"\n')
+    target = tmp_path / "a folder/debug/target"
+    program = target / "release/greet"
+
+    def build(source):
+        (tmp_path / "src/main.rs").write_text(source)
+        options = ["--manifest-path", tmp_path / "Cargo.toml", "--target-dir", target]
+        return subprocess.run([SCRIPTS / "quick-build.sh", *options], capture_output=True, text=True)
+
+    # Cargo links a release program to a file of its own, which has to stay as it is.
+    kept_by_cargo = target / "release/deps/greet-0123"
+    kept_by_cargo.parent.mkdir(parents=True)
+    kept_by_cargo.write_text("fully optimised")
+    program.hardlink_to(kept_by_cargo)
+
+    failed = build("fn main() { missing() }")
+    assert failed.returncode != 0 and "cannot find function `missing`" in failed.stderr
+    assert program.read_text() == "fully optimised"
+    for _ in range(2):
+        built = build('fn main() { print!("quick") }')
+        assert built.returncode == 0 and built.stderr.endswith("programs: greet\n")
+        assert subprocess.check_output([program], text=True) == "quick"
+    assert kept_by_cargo.read_text() == "fully optimised"

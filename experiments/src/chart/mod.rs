@@ -27,7 +27,7 @@ use self::medium::Medium;
 use crate::output::Output;
 use crate::svg::Colour;
 
-/// Whether this build writes PDF: the Cargo feature `pdf`, which `make demo` turns off.
+/// Whether this build writes PDF: the Cargo feature `pdf`.
 pub const HAS_PDF: bool = cfg!(feature = "pdf");
 
 /// Endings of the files of a figure.

@@ -45,7 +45,7 @@ impl Amounts {
 /// Converts an amount to a float without rounding.
 ///
 /// # Panics
-/// In debug builds, if the amount is above 2^53. No quantity that was read from input is.
+/// With debug assertions, if the amount is above 2^53. No quantity that was read from input is.
 #[inline]
 pub(crate) fn exact(amount: i64) -> f64 {
     debug_assert!(amount.abs() <= 1 << 53);

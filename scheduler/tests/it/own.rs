@@ -10,7 +10,11 @@ use scheduler::own::score::{Machine, Prefers, Score, Task};
 use scheduler::own::{Asked, Hooks, Judge, Scene, Stopped, Wanted, add_policy};
 use scheduler::score::best_fit::BestFit;
 use scheduler::score::terms::Weights;
-use scheduler::{Accounting, PassOptions, Plan, Policy, Slot, Snapshot, Speed, UsageRatio, pass};
+use scheduler::{
+    Accounting, PassOptions, Plan, Policy, Session, Slot, Snapshot, Speed, UsageRatio, pass,
+};
+
+use crate::cells::{all_tasks, options};
 
 /// Prefers the machine with the least CPU left, or plans a queue by taking machines in turn.
 struct Tightest {
@@ -266,6 +270,38 @@ fn a_plan_for_the_first_task_sees_what_follows_and_where_it_fits() {
     assert_eq!((plan.assignments.len(), plan.pending.len(), plan.is_complete), (2, 3, true));
     let seen = [(4, vec![1, 2]), (4, vec![1]), (3, vec![]), (2, vec![]), (1, vec![])];
     assert_eq!(*judge.seen.lock().unwrap(), seen);
+}
+
+#[test]
+fn the_rows_on_which_a_task_fits_stay_current_from_pass_to_pass() {
+    // So few of these machines change between two passes that the list of rows is updated, and not made anew.
+    const MACHINE_COUNT: usize = 24;
+    let cell = cell(&[1; MACHINE_COUNT], &[(100, 1, 40, false)]);
+    let judge = Arc::new(Ahead::default());
+    let options = options(Policy::judged("ahead", "", judge.clone()), 1);
+    let empty = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits);
+    let mut session = Session::new(empty, &options);
+    let tasks = all_tasks(&cell);
+    for (number, &task) in tasks.iter().enumerate() {
+        if number % 2 == 1 {
+            session.remove(tasks[number / 2]);
+        }
+        if number % 3 == 2 {
+            let row = number % 5;
+            session.set_open(row, session.snapshot().is_closed(row), 0);
+        }
+        let snapshot = session.snapshot();
+        let used_rows: Vec<usize> =
+            tasks.iter().filter_map(|&other| Some(snapshot.placement(other)?.row)).collect();
+        let free_rows: Vec<u32> = (0..MACHINE_COUNT)
+            .filter(|&row| !used_rows.contains(&row) && !snapshot.is_closed(row))
+            .map(|row| u32::try_from(row).unwrap())
+            .collect();
+        session.submit(task, 0);
+        session.pass(0);
+        let seen = std::mem::take(&mut *judge.seen.lock().unwrap());
+        assert_eq!(seen, [(1, free_rows)], "task {number}");
+    }
 }
 
 #[test]

@@ -104,7 +104,7 @@ pub(super) fn in_borg(
         0 => annotated.gpu,
         count => GpuRequest { count, milli_each: GPU_DEVICE },
     };
-    debug_assert!(gpu.milli_each <= MilliGpu(1000));
+    assert!(gpu.milli_each <= MilliGpu(1000));
     let mut unseen = Vec::new();
     let mut constraints = Vec::new();
     for (key, value) in &pod.node_selector {

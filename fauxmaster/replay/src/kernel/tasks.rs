@@ -302,7 +302,7 @@ impl<'a> Tasks<'a> {
 
     #[inline]
     pub(super) fn set_phase(&mut self, number: TaskNumber, phase: Phase) {
-        debug_assert_ne!(self[number].phase, Phase::Gone, "a task that is gone stays gone");
+        assert_ne!(self[number].phase, Phase::Gone, "a task that is gone stays gone");
         self.change(number, |task| task.phase = phase);
     }
 
