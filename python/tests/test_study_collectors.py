@@ -15,7 +15,7 @@ import fauxmaster as fm
 pytestmark = pytest.mark.filterwarnings("error::UserWarning", "ignore:.* has the same results")
 
 JOURNAL = """
-import collections, dataclasses, logging, random
+import collections, dataclasses, enum, functools, logging, random
 import numpy as np
 
 @dataclasses.dataclass(slots=True)
@@ -110,6 +110,24 @@ PASSED_ON = {
     "prepared_count": Case("X = {}", "if 0 not in X: X[0] = 0\nX[0] += 1", "X == {0: 3}"),
     "counter": Case("X = collections.Counter()", "X.update('aab'); print(X)", "X == {'a': 6, 'b': 3}"),
     "object": Case("X = Tally()", "X.count += 1; X.levels.append(X.count)", "X == Tally(3, [1, 1, 1])"),
+    "inherited_slot": Case(
+        "class Y(Tally): __slots__ = ()\nX = Y()", "X.count += 1; print(X)", "X.count == 3"
+    ),
+    "any_attribute": Case(
+        "class Y:\n    def __getattr__(self, name): return None\nX = Y()", "print(X.verbose)", "not vars(X)"
+    ),
+    "integer_enum_key": Case(
+        "class Y(enum.IntEnum): A = 1\nX = {Y.A: 0}", "X[Y.A] += 1; print(X)", "X == {Y.A: 3}"
+    ),
+    "cached_property": Case(
+        "@dataclasses.dataclass(frozen=True)\nclass Y:\n"
+        "    @functools.cached_property\n    def label(self): return 'a'\nX = Y()",
+        "print(X.label)",
+        "not vars(X)",
+    ),
+    "default_of_a_class": Case(
+        "class Y: total = 10\nX = Y()", "X.total += 1; print(X)", "(X.total, Y.total) == (13, 10)"
+    ),
     "class": Case("class X:\n    calls = 0", "X.calls += 1; print(X.calls)", "X.calls == 3"),
     "generator": Case(
         "X = random.Random(1)", "sign += X.random()", "X.random() == random.Random(1).random()"
@@ -131,6 +149,8 @@ KEPT_PRIVATE = {
     "removal": Case("X = [1, 2]", "if X: X.pop()", "X == [1, 2]"),
     "array": Case("X = np.zeros(1)", "X[0] += 1; print(X)", "not X.any()"),
     "object_of_a_library": Case("X = bytearray()", "X.append(1)", "not X"),
+    "enum_key": Case("class Y(enum.Enum): A = 1\nX = {Y.A: 0}", "X[Y.A] += 1; print(X)", "X == {Y.A: 0}"),
+    "enum_member": Case("class Y(enum.Enum): A = 1\nX = set()", "if not X: X.add((Y.A, 1))", "not X"),
     "early_return": Case("X = []", "X.append(1)\nif len(X) > 5: return -1", "X == []"),
 }
 
@@ -208,3 +228,29 @@ def test_later_calls_add_to_what_was_passed_on(project):
     run(project, policy, levels=[3])
     fm.replay(policy=policy, **OPTIONS)
     assert in_journal("ROWS, COUNTS") == ({0: [1, 2, 3, 0]}, {"n": 4})
+
+
+def test_rows_that_runs_append_to_the_original_list_arrive_once(project, monkeypatch):
+    monkeypatch.setattr(sys, "rows", [], raising=False)
+    run(project, noting(project, "from sys import rows", "if len(rows) < 9: rows.append(level)"))
+    assert in_journal("rows") == [2, 3, 1]
+
+
+def test_a_later_call_keeps_the_order_of_entries_and_the_scripts_name_for_a_list(project):
+    statements = "global ROWS; ROWS = ROWS + [level]; BY_LEVEL[level] = 1; print(ROWS, BY_LEVEL)"
+    policy = noting(project, "ROWS = []; BY_LEVEL = {}", statements)
+    run(project, policy)
+    rows_of_study = in_journal("ROWS")
+    in_journal("BY_LEVEL")["total"] = 3
+
+    fm.replay(policy=policy, **OPTIONS)
+    assert rows_of_study == [2, 3, 1]
+    assert in_journal("ROWS, list(BY_LEVEL)") == ([2, 3, 1, 0], [2, 3, 1, "total", 0])
+
+
+def test_a_set_that_the_script_assigns_reaches_later_runs_whole(project):
+    writer = noting(project, "LEVELS = set()", "if not LEVELS: LEVELS.add(level)")
+    project.write({"reader.py": READER.format(head="import journal", sign="-1 if journal.LEVELS else 1")})
+    run(project, writer)
+    sys.modules["journal"].LEVELS = {1, 2, 3}
+    assert last_value(project.study(runpy.run_path("reader.py")["Mine"], out="reader")) == LONG_FIRST

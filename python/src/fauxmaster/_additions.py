@@ -6,6 +6,7 @@ import operator
 from collections import Counter, deque
 from dataclasses import dataclass, field
 from numbers import Number
+from types import MemberDescriptorType
 from typing import Any
 
 MISSING: Any = object()
@@ -19,8 +20,22 @@ def part_of(value: Any, *keys: Any) -> Any:
         elif isinstance(value, list | deque | tuple):
             value = value[key] if isinstance(key, int) and key < len(value) else MISSING
         else:
-            value = getattr(value, key, MISSING) if isinstance(key, str) else MISSING
+            value = _own_attribute(value, key) if isinstance(key, str) else MISSING
     return value
+
+
+def _own_attribute(owner: Any, name: str) -> Any:
+    """Return an attribute that the object itself stores, which is neither a default nor a property."""
+    if isinstance(getattr(type(owner), name, None), MemberDescriptorType):
+        return getattr(owner, name, MISSING)
+    return (getattr(owner, "__dict__", None) or {}).get(name, MISSING)
+
+
+def default_number(owner: Any, key: Any) -> Any:
+    """Return the number that an object's class has for an attribute, or `MISSING`."""
+    is_attribute = isinstance(key, str) and not isinstance(owner, dict)
+    default = getattr(type(owner), key, None) if is_attribute else None
+    return default if isinstance(default, Number) else MISSING
 
 
 def _set_part(owner: Any, key: Any, value: Any) -> None:
@@ -57,12 +72,16 @@ class Entry(Addition):
 
     def put(self, owner: Any) -> bool:
         present = part_of(owner, self.path[-1])
-        shown = self._combined(present)
+        shown = self._combined(owner, present)
         if owner is MISSING or shown is MISSING:
+            return False
+        try:
+            _set_part(owner, self.path[-1], shown)
+        except (AttributeError, IndexError, TypeError):
+            # The owner is frozen, or a later call has replaced or shortened it.
             return False
         self._hidden = present
         self._shown = shown
-        _set_part(owner, self.path[-1], shown)
         return True
 
     def take_out(self, owner: Any) -> bool:
@@ -71,7 +90,7 @@ class Entry(Addition):
         _set_part(owner, self.path[-1], self._hidden)
         return True
 
-    def _combined(self, present: Any) -> Any:
+    def _combined(self, owner: Any, present: Any) -> Any:
         was_assigned_since = self._shown is not MISSING and present is not self._hidden
         return MISSING if was_assigned_since else self.value
 
@@ -79,7 +98,9 @@ class Entry(Addition):
 class Count(Entry):
     """An amount by which a number has grown."""
 
-    def _combined(self, present: Any) -> Any:
+    def _combined(self, owner: Any, present: Any) -> Any:
+        if present is MISSING:
+            present = default_number(owner, self.path[-1])
         if present is MISSING:
             return self.value
         return present + self.value if isinstance(present, Number) else MISSING
@@ -91,7 +112,7 @@ class Container(Entry):
     def take_out(self, owner: Any) -> bool:
         return not self.value and super().take_out(owner)
 
-    def _combined(self, present: Any) -> Any:
+    def _combined(self, owner: Any, present: Any) -> Any:
         return self.value if present is MISSING else present
 
 
@@ -103,9 +124,18 @@ class Items(Addition):
     _shown: list[Any] | None = None
     _evicted: list[Any] = field(default_factory=list)
     """The items for which a deque with a maximum length has no room."""
+    _container: Any = MISSING
+    """The container that last got the items."""
 
     def put(self, owner: Any) -> bool:
         container = part_of(owner, self.path[-1])
+        if container is not self._container:
+            # A call has replaced the container, and the script may have another name for the earlier one.
+            self._put_into(self._container)
+        self._container = container
+        return self._put_into(container)
+
+    def _put_into(self, container: Any) -> bool:
         if isinstance(container, set):
             self.value = list(set(self.value) - container)
             container.update(self.value)
@@ -125,6 +155,8 @@ class Items(Addition):
 
     def take_out(self, owner: Any) -> bool:
         container = part_of(owner, self.path[-1])
+        if container is not self._container:
+            return False
         if isinstance(container, set) and container.issuperset(self.value):
             container.difference_update(self.value)
             return True

@@ -14,9 +14,9 @@ from enum import Enum
 from types import ModuleType
 from typing import Any
 
-from ._additions import Addition, Container, Count, Items, part_of
+from ._additions import Addition, Container, Count, Entry, Items, part_of
 from ._data_flow import DataFlow
-from ._snapshots import NotAnAdditionError, additions, snapshot
+from ._snapshots import NotAnAdditionError, PrivateKeyError, additions, snapshot
 from ._warnings import warn
 
 STORED_SOURCE = ""
@@ -50,6 +50,10 @@ class _Loss(Enum):
         "the runs have changed only their own copies of {name}, because the change cannot be added up; "
         "append results to a list or count them with +=, or return them from a metric function"
     )
+    PRIVATE_KEY = (
+        "the runs have changed only their own copies of {name}, because each run has its own copy of the "
+        "classes of its keys; use strings, numbers or tuples of these as keys"
+    )
     OVERWRITTEN = (
         "several runs have set the same entry of {name}, which keeps only the last value; "
         "append to a list to keep all values"
@@ -71,6 +75,19 @@ class _PassedOn:
         return part_of(self.variable.namespace, *self.addition.path[:-1])
 
 
+@dataclass(frozen=True)
+class _KeyOrder:
+    """The order that a dictionary had before its new entries were taken out."""
+
+    entries: dict[Any, Any]
+    keys: list[Any]
+
+    def restore(self) -> None:
+        for key in dict.fromkeys([*self.keys, *self.entries]):
+            if key in self.entries:
+                self.entries[key] = self.entries.pop(key)
+
+
 @dataclass
 class _Process:
     lock: threading.RLock = field(default_factory=threading.RLock)
@@ -79,6 +96,7 @@ class _Process:
     runs: list[_RunChanges] = field(default_factory=list)
     """The runs of these calls, in the order in which they began."""
     passed_on: list[_PassedOn] = field(default_factory=list)
+    key_orders: list[_KeyOrder] = field(default_factory=list)
 
 
 _process = _Process()
@@ -112,10 +130,12 @@ class Watch:
         for variable in self._variables:
             if variable.module in modules and variable.name not in self._collectors:
                 namespace = vars(modules[variable.module])
+                value = part_of(namespace, *variable.path)
+                if value is part_of(variable.namespace, *variable.path):
+                    # The run changes the original, for example a list of an installed package.
+                    self._seen.add(id(value))
                 with suppress(RecursionError):
-                    initial = snapshot(
-                        part_of(namespace, *variable.path), self._seen, needs_parts=not variable.decides
-                    )
+                    initial = snapshot(value, self._seen, needs_parts=not variable.decides)
                     self._copies.append(_Copy(variable, namespace, initial))
 
     def end(self) -> None:
@@ -130,8 +150,9 @@ class Watch:
                     self._changes.added[variable] = list(found)
                 elif any(found):
                     self._changes.lost[variable] = _Loss.DECIDES
-            except (NotAnAdditionError, RecursionError):
-                self._changes.lost[variable] = _Loss.DECIDES if variable.decides else _Loss.NOT_AN_ADDITION
+            except (NotAnAdditionError, RecursionError) as error:
+                loss = _Loss.PRIVATE_KEY if isinstance(error, PrivateKeyError) else _Loss.NOT_AN_ADDITION
+                self._changes.lost[variable] = _Loss.DECIDES if variable.decides else loss
 
 
 @contextmanager
@@ -139,6 +160,7 @@ def additions_hidden() -> Iterator[None]:
     """Hide what earlier runs have added. Afterwards, put that back, and pass on what new runs have added."""
     with _process.lock:
         if not _process.call_count:
+            _process.key_orders = _key_orders(_process.passed_on)
             hidden = [one for one in reversed(_process.passed_on) if one.addition.take_out(one.owner())]
             _process.passed_on = hidden[::-1]
         _process.call_count += 1
@@ -150,6 +172,8 @@ def additions_hidden() -> Iterator[None]:
             _process.call_count -= 1
             if not _process.call_count:
                 _process.passed_on = [one for one in _process.passed_on if one.addition.put(one.owner())]
+                while _process.key_orders:
+                    _process.key_orders.pop().restore()
                 losses = _pass_on(_process.runs)
                 _process.runs = []
         texts = [
@@ -157,6 +181,13 @@ def additions_hidden() -> Iterator[None]:
         ]
         for text in dict.fromkeys(texts):
             warn(text)
+
+
+def _key_orders(passed_on: list[_PassedOn]) -> list[_KeyOrder]:
+    """Record the order of the dictionaries to which runs have added. A module's names need no order."""
+    owners = (one.owner() for one in passed_on if isinstance(one.addition, Entry) and one.addition.path[1:])
+    by_id = {id(owner): owner for owner in owners if isinstance(owner, dict)}
+    return [_KeyOrder(entries, list(entries)) for entries in by_id.values()]
 
 
 def _pass_on(runs: list[_RunChanges]) -> dict[Variable, _Loss]:

@@ -8,14 +8,14 @@ from collections import Counter, deque
 from collections.abc import Iterator
 from copy import copy
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, cached_property
 from numbers import Number
-from types import ModuleType, SimpleNamespace
+from types import FunctionType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
 import numpy as np
 
-from ._additions import MISSING, Addition, Container, Count, Entry, Items
+from ._additions import MISSING, Addition, Container, Count, Entry, Items, default_number
 from ._data_flow import DataFlow
 from ._places import is_installed
 
@@ -28,6 +28,10 @@ _is_installed = cache(is_installed)
 
 class NotAnAdditionError(Exception):
     """A run has replaced or removed something, or has changed a value whose parts are unknown."""
+
+
+class PrivateKeyError(NotAnAdditionError):
+    """A run has added something under a key that equals no key of the script or of another run."""
 
 
 @dataclass(slots=True)
@@ -61,9 +65,29 @@ def _content(value: Any) -> dict[Any, Any] | set[Any] | bytes:
     if isinstance(value, set):
         return set(value)
     if isinstance(value, SimpleNamespace) or not _is_installed(type(value).__module__):
-        names = [*getattr(value, "__dict__", ()), *getattr(value, "__slots__", ())]
-        return {name: getattr(value, name, None) for name in names if not name.startswith("__")}
+        names = [*getattr(value, "__dict__", ()), *_slots(type(value))]
+        return {name: getattr(value, name, None) for name in names if _is_state(type(value), name)}
     return _pickled(value)
+
+
+def _is_state(kind: type, attribute: str) -> bool:
+    return not attribute.startswith("__") and not isinstance(getattr(kind, attribute, None), cached_property)
+
+
+def _slots(kind: type) -> Iterator[str]:
+    for base in kind.__mro__:
+        if "__slots__" in vars(base):
+            yield from (name for name, slot in vars(base).items() if isinstance(slot, MemberDescriptorType))
+
+
+def _is_private_key(key: Any) -> bool:
+    """Return whether comparing a key depends on a class or a function of which each run has its own copy."""
+    if isinstance(key, tuple | frozenset):
+        return any(map(_is_private_key, key))
+    if isinstance(key, str | bytes | Number):
+        return False
+    definition = key if isinstance(key, type | FunctionType) else type(key)
+    return not _is_installed(definition.__module__)
 
 
 def _pickled(value: Any) -> bytes:
@@ -110,13 +134,20 @@ def _additions_inside(
     if isinstance(content, dict) and isinstance(old.content, dict) and old.content.keys() <= content.keys():
         is_sequence = isinstance(new, list | deque | tuple)
         for key in old.content if is_sequence else content:
-            if (part := old.content.get(key, MISSING)) is not content[key]:
+            part = old.content[key] if key in old.content else default_number(new, key)
+            if part is not content[key]:
                 if isinstance(new, tuple) and not isinstance(part, _Snapshot):
                     raise NotAnAdditionError
-                yield from additions((*path, key), part, content[key], flow, is_summed)
+                for addition in additions((*path, key), part, content[key], flow, is_summed):
+                    if _is_private_key(key):
+                        raise PrivateKeyError
+                    yield addition
         if is_sequence and len(content) > len(old.content):
             yield Items(path, list(new)[len(old.content) :])
     elif isinstance(content, set) and isinstance(old.content, set) and old.content < content:
-        yield Items(path, list(content - old.content))
+        members = list(content - old.content)
+        if any(map(_is_private_key, members)):
+            raise PrivateKeyError
+        yield Items(path, members)
     elif content != old.content:
         raise NotAnAdditionError
