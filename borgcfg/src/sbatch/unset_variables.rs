@@ -33,6 +33,25 @@ struct Mention<'a> {
     is_single_quoted: bool,
 }
 
+/// The lines after `<<END`, in which quotes are ordinary characters.
+#[derive(Clone, Copy)]
+struct HereDocument<'a> {
+    end: &'a str,
+    /// Whether `end` is quoted, so that the shell expands no variables in the lines.
+    is_quoted: bool,
+}
+
+impl<'a> HereDocument<'a> {
+    /// Returns the document that this rest of a line begins. Without a line that ends it, `<<` is taken for a shift.
+    fn at(rest: &'a str, script: &str) -> Option<Self> {
+        let word = rest.strip_prefix("<<")?.trim_start_matches(['-', ' ']);
+        let unquoted = word.trim_start_matches(['\'', '"', '\\']);
+        let end = unquoted.split(|letter| !is_in_name(letter)).next()?;
+        let has_end = !end.is_empty() && script.lines().any(|line| line.trim() == end);
+        has_end.then_some(Self { end, is_quoted: unquoted != word })
+    }
+}
+
 impl Script {
     /// Adds a note for each variable that the script reads in vain. `exported` is the job's environment.
     pub(super) fn note_unset_variables(
@@ -99,7 +118,10 @@ const fn is_in_name(letter: char) -> bool {
 fn mentions<'a>(script: &'a str, name: &str) -> Vec<Mention<'a>> {
     let mut mentions = Vec::new();
     let mut open_quote = None;
+    let mut next_document: Option<HereDocument<'_>> = None;
     for (line, line_number) in script.lines().zip(1..) {
+        let document = next_document;
+        next_document = document.filter(|document| line.trim() != document.end);
         let mut is_escaped = false;
         for (at, letter) in line.char_indices() {
             let (before, rest) = line.split_at(at);
@@ -107,11 +129,17 @@ fn mentions<'a>(script: &'a str, name: &str) -> Vec<Mention<'a>> {
                 && !before.ends_with(is_in_name)
                 && !after.starts_with(is_in_name)
             {
-                let is_single_quoted = open_quote == Some('\'');
+                let is_single_quoted =
+                    document.map_or(open_quote == Some('\''), |document| document.is_quoted);
                 mentions.push(Mention { line_number, before, after, is_single_quoted });
             }
             match (letter, open_quote) {
+                ('#', _) if document.is_some() && before.trim().is_empty() => break,
+                _ if document.is_some() => {}
                 _ if is_escaped => is_escaped = false,
+                ('<', None) if next_document.is_none() => {
+                    next_document = HereDocument::at(rest, script);
+                }
                 ('\\', None | Some('"')) => is_escaped = true,
                 ('#', None) if before.is_empty() || before.ends_with([' ', '\t']) => break,
                 ('\'' | '"', None) => open_quote = Some(letter),
@@ -214,6 +242,8 @@ mod tests {
             ("-N 2", "export RANK=${RANK:-0}; srun train", "RANK"),
             ("-N 2", "echo \"RANK=$RANK\"; srun train", "RANK"),
             ("-N 2 -n 4", "srun sh -c 'echo $RANK'", "RANK"),
+            ("-N 2", "cat <<END\ndon't\nEND\nsrun echo \"$RANK\"", "RANK"),
+            ("-N 2", "srun sh <<-END\necho '$RANK'\n\tEND", "RANK"),
             ("-N 2", "echo ${SLURM_NTASKS:-1}", "SLURM_NTASKS"),
             ("", "# don't\nmake -j $SLURM_NPROCS", "SLURM_NPROCS"),
             ("", "sh -c 'echo $SLURM_NTASKS'", "SLURM_NTASKS"),
@@ -234,6 +264,8 @@ mod tests {
             ("", "srun echo $RANK"),
             ("-N 2", "srun sh -c '\necho $RANK of $SLURM_NTASKS'"),
             ("-N 2", "srun sh -c \"echo \\$RANK\""),
+            ("-N 2", "srun sh <<'END'\necho $RANK\nEND"),
+            ("-N 2", "echo $((1 << SHIFT))\nsrun sh -c 'echo $RANK'"),
             ("-N 2", "srun printenv RANK"),
             ("-N 2", "export WORLD_SIZE=$SLURM_NNODES\nsrun train $WORLD_SIZE"),
             ("-N 2", "for RANK in 0 1; do srun train $RANK & done"),
