@@ -22,6 +22,8 @@ while read -r pattern; do patterns+=("$pattern"); done < <(grep -v '^\(#\|\[\|$\
 
 work=$(mktemp -d)
 export SKIPPED_TESTS=${SKIPPED_TESTS:-$work/skipped} FAUXMASTER_CACHE=$work/cache
+# Texts that overlap in any figure fail the test that has drawn the figure.
+export CELL_MANAGER_CHECK_FIGURES=1
 touch "$work/log"
 
 has_nextest() { cargo nextest --version >/dev/null 2>&1; }

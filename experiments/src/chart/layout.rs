@@ -72,8 +72,11 @@ pub(super) fn draw(chart: &Chart, medium: &Medium) -> Drawing {
         .wrap(format!("{}{hidden}", chart.note).trim(), medium.width - 2.0 * EDGE * medium.em);
     y = sheet.lines((EDGE * medium.em, y), &note, Anchor::Start);
     let drawing = Drawing { height: (y + EDGE * medium.em).ceil(), ..sheet.drawing };
-    // So every figure of every test is checked, in every medium.
-    debug_assert_eq!(super::collisions::first(&drawing, medium), None, "in {}", chart.title);
+    // scripts/test.sh sets this variable, so every figure of every test is checked, in every medium.
+    // Users run the same build, and would rather have a flawed figure than none.
+    if cfg!(test) || std::env::var_os("CELL_MANAGER_CHECK_FIGURES").is_some() {
+        assert_eq!(super::collisions::first(&drawing, medium), None, "in {}", chart.title);
+    }
     drawing
 }
 
