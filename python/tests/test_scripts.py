@@ -145,8 +145,22 @@ def test_the_set_up_lists_what_it_will_install_before_it_does(in_clone, tmp_path
     assert programs_called(tmp_path) == {"cargo"} and not (tmp_path / "cache").exists()
 
 
+def write_makefile(clone, said_by_cargo):
+    (clone / "Makefile").write_text(
+        'lint test-all:\n\t@echo "$@ with CI=$$CI."\n'
+        f"programs:\n\t@echo {said_by_cargo}; folder=$${{CARGO_TARGET_DIR:-target}}/release; "
+        'mkdir -p "$$folder"; cp /bin/true "$$folder/fauxmaster"; cp /bin/true "$$folder/experiments"\n'
+    )
+
+
+def test_ci_fails_if_the_programs_do_not_reuse_the_build_of_the_tests(in_clone, tmp_path):
+    write_makefile(tmp_path / "clone", said_by_cargo="Compiling traces")
+    done = in_clone(".ci/run")
+    assert done.returncode == 1 and "Compiling traces\n`make programs` has compiled" in done.stderr
+
+
 def test_ci_may_skip_only_if_there_is_no_shared_folder(in_clone, tmp_path):
-    (tmp_path / "clone/Makefile").write_text('lint test-all:\n\t@echo "$@ with CI=$$CI."\n')
+    write_makefile(tmp_path / "clone", said_by_cargo="Finished")
     alone = in_clone(".ci/run")
     assert alone.returncode == 0 and "test-all with CI=." in alone.stdout
     assert alone.stdout.endswith("the check against released versions\n")
