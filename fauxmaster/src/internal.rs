@@ -19,7 +19,7 @@ pub use crate::kube::serve::ServeArgs;
 #[cfg(feature = "kube-client")]
 pub use crate::kube::serve::running::{Audience, serve as serve_kubernetes};
 pub use crate::kube::trial::{ClusterSchedulerArgs, lift, place_all, trial_count};
-pub use crate::measure::names::{custom_quantity, is_replay_metric, title};
+pub use crate::measure::names::{custom_quantity, title};
 pub use crate::measure::observe::{Observer, Stage};
 use crate::measure::{Input, Setup};
 pub use crate::metered::{Coverage, METERED};

@@ -18,6 +18,8 @@ pub struct CsvFile {
     writer: csv::Writer<File>,
     /// The header to write at the end if the file gets no row.
     missing_header: Option<&'static [&'static str]>,
+    /// The number of columns of a resumed draft, if an earlier version began it with fewer columns than rows have now.
+    column_limit: Option<usize>,
 }
 
 /// Where the rows are until the file is complete.
@@ -48,6 +50,13 @@ fn cannot_write(path: &Path) -> String {
     format!("cannot write `{}`", path.display())
 }
 
+/// Returns the fields that a row has in a CSV file.
+fn fields_of(row: impl Serialize) -> csv::Result<csv::ByteRecord> {
+    let mut line = Vec::new();
+    csv::WriterBuilder::new().has_headers(false).from_writer(&mut line).serialize(row)?;
+    Ok(csv::Reader::from_reader(&*line).byte_headers()?.clone())
+}
+
 impl CsvFile {
     pub fn create(path: &Path) -> anyhow::Result<Self> {
         let output = OutputFile::create(path).with_context(|| cannot_write(path))?;
@@ -57,6 +66,7 @@ impl CsvFile {
             draft: Draft::OfThisProcess(output),
             writer: csv::Writer::from_writer(file),
             missing_header: None,
+            column_limit: None,
         })
     }
 
@@ -78,7 +88,12 @@ impl CsvFile {
         });
         let file = file.with_context(|| cannot_write(&self.path))?;
         let has_header = length.is_some_and(|it| it > 0);
-        self.missing_header = self.missing_header.filter(|_| !has_header);
+        if let Some(columns) = self.missing_header.take_if(|_| has_header) {
+            let header =
+                csv::Reader::from_path(&path).and_then(|mut draft| Ok(draft.headers()?.len()));
+            let column_count = header.with_context(|| cannot_write(&self.path))?;
+            self.column_limit = Some(column_count).filter(|&count| count < columns.len());
+        }
         self.writer = csv::WriterBuilder::new().has_headers(!has_header).from_writer(file);
         self.draft = Draft::Resumable(ResumableDraft { path, is_saved: length.is_some() });
         Ok(self)
@@ -97,7 +112,12 @@ impl CsvFile {
 
     pub fn write(&mut self, row: impl Serialize) -> anyhow::Result<()> {
         self.missing_header = None;
-        self.writer.serialize(row).with_context(|| cannot_write(&self.path))
+        match self.column_limit {
+            None => self.writer.serialize(row),
+            Some(count) => fields_of(row)
+                .and_then(|fields| self.writer.write_record(fields.iter().take(count))),
+        }
+        .with_context(|| cannot_write(&self.path))
     }
 
     pub fn finish(mut self) -> anyhow::Result<()> {
@@ -112,5 +132,24 @@ impl CsvFile {
             }
         }
         .with_context(|| cannot_write(&self.path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_draft_of_an_earlier_version_goes_on_with_its_own_columns() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("rows.csv");
+        let draft = "name,count\nfirst,1\n";
+        fs::write(path.with_added_extension("draft"), draft).unwrap();
+
+        let file = CsvFile::create(&path).unwrap().with_columns(&["name", "count", "band"]);
+        let mut file = file.resumable(Some(draft.len() as u64)).unwrap();
+        file.write(("second, quoted", 2, "free")).unwrap();
+        file.finish().unwrap();
+        assert_eq!(fs::read_to_string(path).unwrap(), format!("{draft}\"second, quoted\",2\n"));
     }
 }

@@ -52,8 +52,13 @@ pub(crate) fn of_replay_in(report: &Report, units: Units) -> String {
         "machine left",
         "no room",
         "evictions per task-week",
-        "CPU-hours lost",
+        "core-hours lost",
     ]);
+    let rows = report.metrics.rows();
+    let lost_core_hours = |band: &BandReport| {
+        let id = ["lost_work_core_hours", "value", "band", band.band.name()];
+        rows.iter().find(|row| row.id() == id).map_or(0.0, |row| row.value)
+    };
     for band in report.bands.iter().rev() {
         let BandReport { wait_s, .. } = band;
         waits.add_row([
@@ -75,7 +80,7 @@ pub(crate) fn of_replay_in(report: &Report, units: Units) -> String {
             grouped(band.machine_removed),
             grouped(band.out_of_room),
             format!("{:.3}", band.evictions_per_task_week),
-            format!("{:.1}", band.work_lost_cpu_hours),
+            format!("{:.1}", lost_core_hours(band)),
         ]);
     }
     let tasks = &report.tasks;

@@ -154,6 +154,11 @@ impl Embedded {
             let numbers: Vec<(String, f64)> = Python::attach(|py| {
                 of_python.call_method1(py, "measure", (replayed,))?.extract(py)
             })?;
+            // A function replaces a built-in metric of its name that is newer than the study.
+            let functions = self.code().map_or(&[][..], |code| &code.metrics);
+            measured.numbers.retain(|number| {
+                functions.iter().all(|function| number.name.split('.').next() != Some(function))
+            });
             numbers.into_iter().for_each(|(name, value)| measured.add(name, value));
         }
         let reads: String = Python::attach(|py| of_python.call_method0(py, "finish")?.extract(py))?;

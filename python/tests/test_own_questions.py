@@ -143,6 +143,14 @@ def test_the_keys_of_a_series_keep_the_unit_and_a_mistyped_key_is_reported(proje
         assert "Waited, long (s)" in project.study("e-pvm", metrics=[waited_s], figures=figures).summary()
 
 
+def test_a_function_keeps_the_name_of_a_newer_built_in_metric(project):
+    def cascades(replay):
+        return 42
+
+    rows = project.study("e-pvm", metrics=[cascades]).results.to_pylist()
+    assert {(row["metric"], row["value"]) for row in rows} == {("cascades", 42)}
+
+
 def test_wrong_metric_functions_are_explained(project):
     def cost(replay):
         return 1

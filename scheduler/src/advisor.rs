@@ -161,7 +161,7 @@ impl Advisor {
                 task,
                 sets.iter().flatten().copied(),
             );
-            sets.iter().map(|victims| f64::from_bits(costs.key(victims))).collect()
+            sets.iter().map(|victims| costs.sum(victims)).collect()
         }));
         self.occupancy = snapshot.into_rooms();
         costs

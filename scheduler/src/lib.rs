@@ -86,7 +86,7 @@ pub mod internal {
         Proposal, ReturnCause, Situation, WaitingTask,
     };
     pub use crate::session::{Improve, Saved, SavedSearch};
-    pub use crate::stage::{Advice, Renamed, ScoredRow, TaskNumber};
+    pub use crate::stage::{Advice, Preemption, Renamed, ScoredRow, TaskNumber};
     pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};
     pub use crate::state::services::{HISTORY_HOURS, HOUR_S, Services, UsageHistory, Used};
 }

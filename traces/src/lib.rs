@@ -719,6 +719,7 @@ pub mod internal {
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::input::scope::{Substitute, note_input, path as input_path, with_inputs};
     pub use crate::jobs::extra_columns::{ExtraColumn, ExtraColumns, keep_extra_columns};
+    pub use crate::jobs::read::priority_of;
     pub use crate::manifests::offered::kept::{Kept, is_control_plane};
     pub use crate::manifests::offered::{OfferedNode, Offering};
     pub use crate::manifests::recording::daemons::follow_copied_nodes;

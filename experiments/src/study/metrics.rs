@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use fauxmaster::internal::{ASKED_FOR, custom_quantity, is_replay_metric};
+use fauxmaster::internal::{ASKED_FOR, custom_quantity};
 use fauxmaster::measure::{Quantity, quantity};
 use fauxmaster::metrics::distinct;
 
@@ -12,6 +12,23 @@ use super::file::{Mistake, Run, mistake};
 use super::plan::Planned;
 use super::results::Records;
 use super::view::{Metric, TAKEN};
+
+/// The built-in metrics of release 0.5, whose names no function may have. Never extend this list: a newer built-in metric
+/// yields to a function of its name, so that old studies keep working.
+const RESERVED_KEYS: &str = "\
+    wait_s completion_time_s bounded_slowdown censored_jobs timeouts makespan_s fairness \
+    task_hours_waited initial_task_hours_waited initial_tasks_left cpu_waiting ram_waiting \
+    gpu_waiting cpu_allocation memory_allocation gpu_allocation stranded_cpu stranded_memory \
+    stranded_gpu fragmentation empty_machines preemptions evictions_per_task_week \
+    lost_work_core_hours goodput spread scheduler_wait_s scheduler_busyness conflict_fraction \
+    unscheduled_jobs cpu_shortages memory_shortages cpu_unserved memory_shortage_share \
+    machine_exposure rack_exposure machine_failures rack_failures task_recovery_s recovery_s \
+    recovery_max_s migrations large_task_wait_s machines lower_bound demand_waiting \
+    recorded_wait_s wait_over_recorded wait_rank_correlation placement_slowdown \
+    work_per_core_hour work_per_gpu_hour resizes cost cost_lower_bound energy_kwh carbon_kg \
+    machines_rented tasks_disrupted tasks_interrupted nodes nodes_in_use peak_nodes_in_use \
+    offered_load placed_by_policy eviction_rate task_wait_s job_slowdown schedule \
+    waiting_tasks_over_time cpu_allocation_over_time";
 
 impl Planned {
     /// Returns the function that computes a metric, unless the metric is built in.
@@ -45,7 +62,8 @@ impl Planned {
                     format!("the function `{name}` takes a replay, which needs `run: replay`"),
                 );
             }
-            if is_replay_metric(name) || TAKEN.contains(&name.as_str()) || name == "failed" {
+            let is_reserved = RESERVED_KEYS.split_whitespace().any(|key| key == name);
+            if is_reserved || TAKEN.contains(&name.as_str()) || name == "failed" {
                 return mistake(
                     "metrics",
                     format!(

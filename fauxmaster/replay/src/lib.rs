@@ -45,6 +45,7 @@ pub mod metrics;
 pub mod offered_load;
 mod options;
 mod pool;
+mod priorities;
 mod progress;
 pub mod records;
 mod redeploy;
@@ -87,6 +88,7 @@ pub mod internal {
     pub use crate::failure::Failure;
     pub use crate::fewest::{DECIDING_TASK, HarmLimits, clearly_fewer, deciding_task_warning};
     pub use crate::metrics::packing::PackedCell;
+    pub use crate::priorities::{BandShare, draw_priorities};
     pub use crate::redeploy::redeploy;
     pub use crate::right_size::{RightSizing, right_size};
     pub use crate::scenario::Outages;

@@ -312,6 +312,10 @@ pub struct AttemptRecord {
     pub requested_cpu: f64,
     pub requested_memory: u64,
     pub requested_gpus: f64,
+    pub band: Band,
+    /// The task that got the room, if the attempt was preempted for one.
+    pub preemptor_job_id: Option<String>,
+    pub preemptor_task_index: Option<u32>,
 }
 
 impl AttemptRecord {
@@ -330,6 +334,9 @@ impl AttemptRecord {
         "requested_cpu",
         "requested_memory",
         "requested_gpus",
+        "band",
+        "preemptor_job_id",
+        "preemptor_task_index",
     ];
 }
 

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
+use cell::JobId;
 use cell::cost::Series;
 use cell::queue::{QueueSettings, Rack};
 use scheduler::ClusterAutoscaler;
 use traces::events::Usage;
+use traces::history::History;
 
 use crate::fewest::Probe;
 use crate::speeds::Speeds;
@@ -109,6 +111,9 @@ pub struct Migration {
     pub cost_us: u64,
     /// Most moves in each hour of the trace's clock; `None`: one for each machine.
     pub budget: Option<u64>,
+    /// Whether a moved task also loses its work since its last checkpoint, unless it is a replica of a service.
+    #[doc(hidden)]
+    pub restarts: bool,
 }
 
 /// Random failures of machines and racks.
@@ -197,4 +202,9 @@ pub struct Scenario {
 impl Scenario {
     /// The name of the trace's own scheduler among policies.
     pub const RECORDED: &str = "recorded";
+
+    /// Whether a migration throws away the progress of a task of this job.
+    pub(crate) fn move_restarts(&self, history: &History, job: JobId) -> bool {
+        self.migration.is_some_and(|migration| migration.restarts) && !history.is_service(job)
+    }
 }

@@ -124,7 +124,7 @@ pub fn title(label: &str, statistic: &str) -> String {
         ("max", _) => format!("maximum {label}"),
         _ if statistic.starts_with('p') => format!("{}th percentile of {label}", &statistic[1..]),
         (_, Some((name, "mean"))) => format!("mean {name}"),
-        (_, Some((name, "core-hours"))) => format!("{name} (core-hours)"),
+        (_, Some((name, unit @ ("core-hours" | "GPU-hours")))) => format!("{name} ({unit})"),
         _ => label.to_owned(),
     };
     let mut characters = text.chars();
@@ -166,12 +166,6 @@ pub fn custom_quantity(name: &str) -> Quantity {
         unit,
         form: Form::Number,
     }
-}
-
-/// Whether the names of some built-in metrics of a replay begin with this key.
-#[must_use]
-pub fn is_replay_metric(key: &str) -> bool {
-    METRICS.iter().any(|metric| metric.key == key) || OF_REPLAY.iter().any(|entry| entry.0 == key)
 }
 
 /// Returns what a name stands for in the runs of a command.

@@ -26,6 +26,7 @@ const UNLESS_ZERO: &[&str] = &[
     "initial_tasks_left",
     "preemptions",
     "lost_work_core_hours",
+    "lost_work_gpu_hours",
 ];
 
 /// A finished replay, with what its summary needs to know.

@@ -53,12 +53,12 @@ const REPLAY: &[Group] = &[
     Group {
         heading: "Input",
         common: "trace cluster offered-load",
-        other: "columns slurm-conf lenient ignore-settings load cells per-processor preset never-ran children redeploy",
+        other: "columns slurm-conf lenient ignore-settings load draw-priorities cells per-processor preset never-ran children redeploy",
     },
     Group {
         heading: "Scheduling",
         common: "policy policies queue accounting seed seeds",
-        other: "recorded budget spread spread-services racks taint-gpu-nodes whole-gpus gang-rack migrate \
+        other: "recorded preemption budget spread spread-services racks taint-gpu-nodes whole-gpus gang-rack migrate \
             migration-budget",
     },
     Group {

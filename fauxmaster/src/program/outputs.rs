@@ -276,9 +276,7 @@ impl<'a> Outputs<'a> {
 
     pub(super) fn write_attempt(&mut self, mut record: AttemptRecord) -> anyhow::Result<()> {
         defuse(&mut record.job_id);
-        if let Some(machine) = &mut record.machine {
-            defuse(machine);
-        }
+        record.machine.iter_mut().chain(&mut record.preemptor_job_id).for_each(defuse);
         self.attempts.as_mut().map_or(Ok(()), |file| file.write(record))
     }
 

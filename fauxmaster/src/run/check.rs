@@ -78,7 +78,7 @@ impl Run {
             "--migration-budget needs --migrate"
         );
         ensure!(
-            self.migrate.is_none_or(|it| it.0 <= Duration::from_hours(24)),
+            self.migrate.is_none_or(|cost| cost.pause.0 <= Duration::from_hours(24)),
             "--migrate: a move costs at most 24h"
         );
         for (option, time) in

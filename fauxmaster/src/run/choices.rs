@@ -1,6 +1,7 @@
 //! The values of options that are one of a few words.
 
 use clap::ValueEnum;
+use scheduler::internal::Preemption;
 use serde::{Deserialize, Serialize};
 
 /// The state from which a replay begins.
@@ -31,6 +32,35 @@ pub enum AfterEvictionName {
     Continue,
     /// The task loses its progress and starts over.
     Restart,
+}
+
+/// The rule that chooses the victims of a preemption.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum PreemptionName {
+    /// The policy's own rule.
+    Policy,
+    /// Evict the lowest priority, and then as few tasks as possible.
+    Borg,
+    /// Evict the lowest priority, and then the tasks that started last.
+    Kubernetes,
+    /// Evict random lower-priority tasks on a random machine.
+    Random,
+    /// Evict no task for a higher priority.
+    Never,
+}
+
+impl From<PreemptionName> for Preemption {
+    fn from(name: PreemptionName) -> Self {
+        match name {
+            PreemptionName::Policy => Self::Policy,
+            PreemptionName::Borg => Self::Borg,
+            PreemptionName::Kubernetes => Self::Kubernetes,
+            PreemptionName::Random => Self::Random,
+            PreemptionName::Never => Self::Never,
+        }
+    }
 }
 
 /// Treatment of tasks that never ran in the recording.

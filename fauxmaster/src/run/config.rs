@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::choices::{
-    AfterEvictionName, ChildrenName, CommitName, ConflictsName, InitialState, NeverRanName, Preset,
-    RackName, ReclaimName, RulesName,
+    AfterEvictionName, ChildrenName, CommitName, ConflictsName, InitialState, NeverRanName,
+    PreemptionName, Preset, RackName, ReclaimName, RulesName,
 };
 use super::queues;
 use super::renting::{AutoscalerName, PowerModelName};
 use super::values::{
-    AwayArg, BandRatioArg, DecisionTimeArg, FactorArg, RightSizeArg, SchedulersArg, ShareArg,
-    TimeArg, steps,
+    AwayArg, BandRatioArg, BandSharesArg, DecisionTimeArg, FactorArg, MoveCostArg, RightSizeArg,
+    SchedulersArg, ShareArg, TimeArg, steps,
 };
 use crate::args::{AccountingName, QueueName, RatioArg};
 use crate::autoscaling::{LimitsName, ScaleName};
@@ -93,6 +93,13 @@ pub struct RunConfig {
     /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
+    /// Rule that chooses which tasks are preempted [default: policy]
+    ///
+    /// A named rule replaces the policy's own rule and its hook `victims`, and `+optimizer` then evicts no tasks itself.
+    /// Kubernetes policies accept only `policy` and `kubernetes`.
+    #[arg(long, value_enum, value_name = "RULE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preemption: Option<PreemptionName>,
     /// Score only N feasible machines per task.
     ///
     /// The search starts at a random machine and stops after N machines on which the task fits (Borg's relaxed
@@ -237,10 +244,11 @@ pub struct RunConfig {
 
     /// Move a few running tasks to make room for a task that fits nowhere.
     ///
-    /// Each move adds COST to the run time of the moved task. Without a value, COST is 30s.
+    /// Each move adds COST to the run time of the moved task. Without a value, COST is 30s. With `restart`, a move costs
+    /// 30s, and a task that is not a service also loses its progress since its last checkpoint, as in a live cell.
     #[arg(long, value_name = "COST", num_args = 0..=1, default_missing_value = "30s")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub migrate: Option<TimeArg>,
+    pub migrate: Option<MoveCostArg>,
     /// Maximum number of --migrate moves per hour.
     ///
     /// The default is the number of machines.
@@ -425,6 +433,12 @@ pub struct RunConfig {
     /// For example, 1.2 adds 20 % and 0.5 halves the workload. Whole jobs are copied or dropped at random.
     #[arg(long, value_name = "FACTOR")]
     pub load: Option<FactorArg>,
+    /// Give each job a random priority band, with these shares.
+    ///
+    /// For example, production=30%,batch=30%,free=40%. The drawn bands replace the trace's priorities.
+    #[arg(long, value_name = "BAND=SHARE,…")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub draw_priorities: Option<BandSharesArg>,
     /// Split the machines into N equal cells, and divide the jobs among them.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100))]
     pub cells: Option<u64>,

@@ -9,6 +9,7 @@ use scheduler::{Ordering, Policy};
 
 use self::Feature as F;
 use super::Run;
+use super::choices::PreemptionName;
 use super::config::DEFAULT;
 use super::renting::AutoscalerName::{PerTask, WaitThenRent};
 use crate::args::AccountingName;
@@ -47,6 +48,8 @@ pub enum Feature {
     RightSize,
     MoreFailures,
     Events,
+    ForeignPreemption,
+    DrawnPriorities,
 }
 
 const ONE_ORDER: &str = "both set the order in which waiting work is scheduled";
@@ -73,6 +76,7 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (F::FewestMachines, F::Autoscaling, FIXED_DEMAND),
     (F::FewestMachines, F::Speeds, FIXED_DEMAND),
     (F::Kubernetes, F::ReserveHook, NO_RECLAMATION),
+    (F::Kubernetes, F::ForeignPreemption, "kube-scheduler has its own rule of preemption"),
     (F::Kubernetes, F::PlanHook, "kube-scheduler places one pod at a time"),
     (
         F::Checkpoint,
@@ -103,6 +107,7 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
         "the stand-in for the API server cannot add, change or delete nodes",
     ),
     (F::KubeRecording, F::AddedRules, "pods and nodes keep their recorded rules"),
+    (F::KubeRecording, F::DrawnPriorities, "pods keep their recorded priority classes"),
     (F::KubeRecording, F::Autoscaling, OWN_REQUESTS),
     (F::KubeRecording, F::RightSize, OWN_REQUESTS),
     (F::KubeRecording, F::Speeds, "pods have no kinds that a table of speeds could name"),
@@ -150,6 +155,8 @@ impl Feature {
             Self::RightSize => "`--right-size`",
             Self::MoreFailures => "`--machines-fail`",
             Self::Events => "`--events`",
+            Self::ForeignPreemption => "`--preemption borg`, `random` or `never`",
+            Self::DrawnPriorities => "`--draw-priorities`",
         }
     }
 }
@@ -188,9 +195,15 @@ fn of_hooks(policy: &Policy) -> Vec<Feature> {
     let has = |name| policy.hooks().is_some_and(|it| it.first_of(&[name]).is_some());
     present([
         (F::HookState, policy.hooks().is_some_and(|it| it.has_state())),
+        (F::Kubernetes, policy.is_kubernetes()),
         (F::OrderHook, has("order")),
         (F::ScheduleHook, has("schedule")),
     ])
+}
+
+fn is_built_in_kubernetes(name: &str) -> bool {
+    Policy::by_name(name.trim_end_matches(Options::OPTIMISED))
+        .is_ok_and(|policy| policy.is_kubernetes())
 }
 
 /// Refuses a second order for a packing.
@@ -223,6 +236,12 @@ impl Run {
             ),
             (F::RightSize, self.right_size.is_some()),
             (F::MoreFailures, self.machines_fail.is_some()),
+            (F::DrawnPriorities, self.draw_priorities.is_some()),
+            (F::Kubernetes, is_built_in_kubernetes(policy)),
+            (
+                F::ForeignPreemption,
+                self.preemption.is_some_and(|rule| rule != PreemptionName::Kubernetes),
+            ),
             (F::Dedicated, matches!(self.autoscaler, Some(PerTask | WaitThenRent))),
         ])
     }

@@ -10,7 +10,7 @@ use super::config::UNSTATED;
 use super::{Run, RunConfig};
 
 /// The options about the scheduler and the time that counts. Another value for the first of a group leaves all of that group out.
-const GROUPS: [&[&str]; 11] = [
+const GROUPS: [&[&str]; 12] = [
     &["warm_up"],
     &["drain"],
     &["policy", "sample"],
@@ -25,6 +25,7 @@ const GROUPS: [&[&str]; 11] = [
     ],
     &["queue"],
     &["oracle"],
+    &["preemption"],
     &["accounting", "usage_ratio", "band_ratio", "reclaim"],
     &["decision_time"],
     &["schedulers", "service_decision_time", "commit"],

@@ -9,7 +9,7 @@ use replay::{DecisionTime, Options, Scenario};
 use scheduler::UsageRatio;
 use traces::Reading;
 
-use super::choices::{CommitName, Preset};
+use super::choices::{CommitName, PreemptionName, Preset};
 use super::config::POLICY;
 use super::values::{BandRatioArg, TimeArg};
 use super::{Run, RunConfig};
@@ -137,6 +137,7 @@ impl RunConfig {
             self.commit.take_if(|it| *it == CommitName::Incremental);
         }
         self.repair_time.take_if(|time| *time == super::services::REPAIR_TIME);
+        self.preemption.take_if(|rule| *rule == PreemptionName::Policy);
         self.cells.take_if(|count| *count == 1);
         let is_needed = self.needs_processors() || policies.iter().any(|it| chooses_nodes(it));
         self.per_processor = self.is_swf() && (self.per_processor || is_needed);
@@ -212,6 +213,7 @@ impl RunConfig {
             || self.decision_time.is_some()
             || self.cells.is_some()
             || self.migrate.is_some()
+            || self.draw_priorities.is_some()
             || self.fewest_machines.is_some()
     }
 }

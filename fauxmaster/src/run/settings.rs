@@ -116,6 +116,9 @@ impl Run {
         if let Some(ordering) = self.ordering() {
             options.policy = options.policy.in_order(ordering);
         }
+        if let Some(rule) = self.preemption {
+            options.policy = options.policy.with_preemption(rule.into());
+        }
         if self.spread_services {
             options.policy = options.policy.with_default_spreading();
         }
@@ -157,7 +160,9 @@ impl Run {
         scenario.queueing = self.queueing()?;
         scenario.migration = self.migrate.map(|cost| {
             let mut migration = Migration::default();
-            (migration.cost_us, migration.budget) = (cost.micros(), self.migration_budget);
+            migration.cost_us = cost.pause.micros();
+            migration.restarts = cost.restarts;
+            migration.budget = self.migration_budget;
             migration
         });
         Ok(scenario)

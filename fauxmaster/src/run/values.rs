@@ -4,10 +4,10 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use cell::Band;
 use jiff::{SignedDuration, Span, SpanRelativeTo};
-use replay::internal::RightSizing;
+use replay::internal::{BandShare, RightSizing};
 use replay::what_if::Factor;
 use replay::{Away, DecisionTime};
 use scheduler::UsageRatio;
@@ -213,10 +213,7 @@ impl FromStr for BandRatioArg {
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
         let (name, ratio) = text.split_once(':').context("write BAND:cpu=C,ram=R")?;
-        let band = Band::ALL.into_iter().find(|band| band.name() == name.trim());
-        let band = band
-            .with_context(|| format!("the bands are {}", Band::ALL.map(Band::name).join(", ")))?;
-        Ok(Self { band, ratio: ratio.parse::<RatioArg>()?.0 })
+        Ok(Self { band: band_named(name)?, ratio: ratio.parse::<RatioArg>()?.0 })
     }
 }
 
@@ -224,6 +221,82 @@ impl fmt::Display for BandRatioArg {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [cpu, ram] = [self.ratio.cpu_permille, self.ratio.ram_permille].map(f64::from);
         write!(f, "{}:cpu={},ram={}", self.band.name(), cpu / 1e3, ram / 1e3)
+    }
+}
+
+fn band_named(name: &str) -> anyhow::Result<Band> {
+    let band = Band::ALL.into_iter().find(|band| band.name() == name.trim());
+    band.with_context(|| format!("the bands are {}", Band::ALL.map(Band::name).join(", ")))
+}
+
+/// The shares of some bands, which add up to 1: `production=30%,batch=30%,free=40%`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct BandSharesArg(pub(super) Vec<BandShare>);
+
+impl BandSharesArg {
+    /// The weight of all bands together.
+    const WHOLE: u64 = 10_000;
+}
+
+impl FromStr for BandSharesArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        const FORM: &str =
+            "write shares that add up to 100%, such as production=30%,batch=30%,free=40%";
+        let mut shares: Vec<BandShare> = Vec::new();
+        for part in text.split(',') {
+            let (name, share) = part.split_once('=').context(FORM)?;
+            let band = band_named(name)?;
+            ensure!(
+                shares.iter().all(|share| share.band != band),
+                "{} is named twice",
+                band.name()
+            );
+            let weight = in_parts(share, Self::WHOLE).ok().filter(|&weight| weight <= Self::WHOLE);
+            shares.push(BandShare { band, weight: weight.context(FORM)? });
+        }
+        ensure!(shares.iter().map(|share| share.weight).sum::<u64>() == Self::WHOLE, FORM);
+
+        // The order in which the user names the bands must not change the draws.
+        shares.sort_by_key(|share| std::cmp::Reverse(share.band));
+        Ok(Self(shares))
+    }
+}
+
+impl fmt::Display for BandSharesArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let part = |BandShare { band, weight }: &BandShare| {
+            format!("{}={}%", band.name(), (100 * weight) as f64 / Self::WHOLE as f64)
+        };
+        f.write_str(&self.0.iter().map(part).collect::<Vec<_>>().join(","))
+    }
+}
+
+/// What a migration costs the moved task: a pause such as `30s`, or `restart`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct MoveCostArg {
+    pub(super) pause: TimeArg,
+    pub(super) restarts: bool,
+}
+
+impl FromStr for MoveCostArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        if text.trim() == "restart" {
+            return Ok(Self { pause: TimeArg(Duration::from_secs(30)), restarts: true });
+        }
+        let pause = text.parse().map_err(|error| anyhow!("{error}, nor `restart`"))?;
+        Ok(Self { pause, restarts: false })
+    }
+}
+
+impl fmt::Display for MoveCostArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.restarts { f.write_str("restart") } else { self.pause.fmt(f) }
     }
 }
 
@@ -338,6 +411,8 @@ written_as_text!(
     ShareArg,
     DecisionTimeArg,
     BandRatioArg,
+    BandSharesArg,
+    MoveCostArg,
     SchedulersArg,
     RightSizeArg,
     RatioArg

@@ -1,6 +1,7 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
 use anyhow::Context;
+use replay::internal::draw_priorities;
 use replay::{Options, Report, Watch, what_if};
 use traces::ReadOptions;
 use traces::history::{HistoryOptions, What};
@@ -34,6 +35,7 @@ impl Run {
         let changes = self.load.is_some()
             || self.cells.is_some()
             || self.machines_fail.is_some()
+            || self.draw_priorities.is_some()
             || self.spread
             || self.has_service_options()
             || self.has_speeds()
@@ -221,10 +223,13 @@ impl Run {
         }
     }
 
-    /// Changes the load, the failures and the number of cells.
+    /// Changes the load, the priorities, the failures and the number of cells.
     pub(crate) fn change(&self, work: &mut Work, seed: u64) {
         if let Some(FactorArg(factor)) = self.load {
             work.change_load(factor, seed);
+        }
+        if let Some(shares) = &self.draw_priorities {
+            draw_priorities(&mut work.recording, &shares.0, seed);
         }
         if let Some(FactorArg(factor)) = self.machines_fail {
             what_if::change_failures(&mut work.recording, factor, seed);

@@ -230,9 +230,16 @@ fn every_format_can_be_described_packed_and_cut() {
     }
     json(folder.path(), "compact --trials 1 --trace nodes.csv,pods.csv --at peak");
     assert!(
-        run(folder.path(), "pack --trace nodes.csv,pods.csv --cluster 1:cpu=1")
+        run(folder.path(), "pack --trace google-2011-t0 --cluster 1:cpu=1")
             .2
             .contains("machines of its own")
+    );
+    let replaced = "--trace nodes.csv,pods.csv --cluster 7:cpu=64,ram=1Ti,gpu=8";
+    assert_eq!(json(folder.path(), &format!("pack {replaced}"))["machine_count"], 7);
+    assert_eq!(
+        json(folder.path(), &format!("replay {replaced} --warm-up 0s"))["samples"][0]["machines_up"]
+            ["count"],
+        7
     );
 }
 

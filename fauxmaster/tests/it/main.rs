@@ -29,6 +29,7 @@ mod openb;
 mod options;
 mod outputs;
 mod placement;
+mod preemption;
 mod program;
 mod queueing;
 mod random_cluster;

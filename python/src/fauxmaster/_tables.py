@@ -86,6 +86,9 @@ ATTEMPTS = pa.schema(
         ("requested_cpu", pa.float64()),
         ("requested_memory", pa.int64()),
         ("requested_gpus", pa.float64()),
+        ("band", pa.string()),
+        ("preemptor_job_id", pa.string()),
+        ("preemptor_task_index", pa.int64()),
     ]
 )
 RENTALS = pa.schema(

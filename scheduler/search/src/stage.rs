@@ -14,8 +14,8 @@ use crate::objective::Objective;
 use crate::online::{improve, may_gain};
 use crate::state::{Held, State};
 
-/// Makes a session search within a budget in each pass. Greedy's plans stand in a cell with allocs. Beside a batch queue
-/// and under a Kubernetes policy, the search only makes room for more of the tasks whose turn it is.
+/// Makes a session search within a budget in each pass. Greedy's plans stand in a cell with allocs. Beside a batch queue,
+/// under a Kubernetes policy and under a named rule of preemption, the search only makes room for more of the tasks whose turn it is.
 pub fn add_search<'a, 'c: 'a>(session: &mut Session<'a, 'c>, budget: Budget) {
     let start = session.snapshot();
     let searches =
@@ -42,7 +42,9 @@ impl<'c> Improve<'c> for Stage<'c> {
         let state = &mut self.state;
         let elapsed_ms = now_ms.saturating_sub(*self.began_ms.get_or_insert(now_ms));
         state.objective.elapsed_ms = elapsed_ms;
-        let steps = match greedy.job_queue().is_none() && greedy.reclaims() {
+        let may_evict =
+            greedy.job_queue().is_none() && greedy.reclaims() && greedy.leaves_victims_to_search();
+        let steps = match may_evict {
             true => improved_pass(greedy, state, self.budget, now_ms),
             false => extended_pass(greedy, state, self.budget, now_ms),
         };
@@ -111,8 +113,14 @@ fn extended_pass<'a, 'c: 'a>(
     let first = assignments(greedy, &steps);
     let mut tasks: Vec<TaskId> = first.iter().map(|it| it.task).collect();
     tasks.extend(greedy.waiting().into_iter().chain(greedy.refused()));
-    let better = (!evicts && may_gain(state.snapshot(), &tasks, &first))
-        .then(|| improve(state, &tasks, &first, |search| search.sweep(&mut meter)));
+    let better = (!evicts && may_gain(state.snapshot(), &tasks, &first)).then(|| {
+        improve(state, &tasks, &first, |search| {
+            if !greedy.leaves_victims_to_search() {
+                search.max_victims = Some(0);
+            }
+            search.sweep(&mut meter);
+        })
+    });
     let is_allowed = |it: &Assignment| {
         let row = greedy.snapshot().placement(it.task).map(|at| at.row);
         it.victims.is_empty() && (row == Some(it.row) || greedy.leaves_open(it.task, it.row))

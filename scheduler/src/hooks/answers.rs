@@ -11,7 +11,7 @@ use crate::maintain::Maintain;
 use crate::queue::{Round, Schedule};
 use crate::random::mix;
 use crate::score::judge::{Asked, Judge, Scene, Stopped, Wanted};
-use crate::stage::{Admit, Event, Listen, Move, Order, Rental, Resize, Victims, sort};
+use crate::stage::{Admit, Costs, Event, Listen, Move, Order, Rental, Resize, Victims, sort};
 use crate::state::amounts::UNITS;
 use crate::state::snapshot::Snapshot;
 use crate::state::view::View;
@@ -107,11 +107,11 @@ impl Judge for Scorer {
 }
 
 impl Victims for Hooks {
-    fn costs(&self, snapshot: &Snapshot<'_>, preemptor: TaskId, tasks: &[TaskId]) -> Vec<f64> {
-        let Some(hook) = &self.victims else { return Vec::new() };
+    fn costs(&self, snapshot: &Snapshot<'_>, preemptor: TaskId, tasks: &[TaskId]) -> Costs {
+        let Some(hook) = &self.victims else { return Costs::Equal };
         let costs = hook(&self.state, &View::of(snapshot), preemptor, tasks);
         self.check_tasks("victims", costs.iter().copied(), COST, snapshot, tasks);
-        costs
+        Costs::Summed(tasks.iter().copied().zip(costs).collect())
     }
 }
 

@@ -114,8 +114,8 @@ impl Extender for Attempt<'_> {
         let victims: Vec<Vec<TaskId>> = candidates.iter().map(tasks).collect();
         let all = victims.iter().flatten().copied();
         let costs = Costs::of(Some(stage), self.snapshot, self.task, all);
-        let keys: Vec<u64> = victims.iter().map(|it| costs.key(it)).collect();
-        let least = Some(*keys.iter().min()?).filter(|&it| it < f64::INFINITY.to_bits());
+        let keys: Vec<f64> = victims.iter().map(|it| costs.sum(it)).collect();
+        let least = Some(keys.iter().copied().reduce(f64::min)?).filter(|it| it.is_finite());
         self.stages.spared_for.extend(least.is_none().then_some(self.task));
         Some(keys.into_iter().map(|key| Some(key) == least).collect())
     }

@@ -23,6 +23,7 @@ impl Pass<'_, '_> {
     ) -> Decisions {
         let mut decisions = Decisions::default();
         let preempts = self.preempts && self.judge_preempts;
+        let may_evict = preempts && self.options.may_preempt;
         let mut part: VecDeque<TaskId> = VecDeque::new();
         while !self.is_stopped {
             let missing = size.max(1) - part.len();
@@ -48,7 +49,7 @@ impl Pass<'_, '_> {
                     Answer::Alloc => self.choose(class, task).map(|best| free(best.row)),
                     Answer::Row(row) => {
                         let needs_victims =
-                            preempts && is_machine(row) && self.key(class, row as usize) == 0;
+                            may_evict && is_machine(row) && self.key(class, row as usize) == 0;
                         let eviction = needs_victims
                             .then(|| self.preempt_by_cost(class, task, vec![row as usize]));
                         eviction

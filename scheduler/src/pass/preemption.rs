@@ -13,7 +13,7 @@ impl Pass<'_, '_> {
     pub(super) fn preempt(&mut self, class: ClassIndex, task: TaskId) -> Option<Eviction> {
         let priority = self.snapshot.cell.job(task.job).priority;
         let machines = 0..self.snapshot.machine_count();
-        let eviction = if self.is_stopped || !self.preempts {
+        let eviction = if self.is_stopped || !self.preempts || !self.options.may_preempt {
             None
         } else if self.snapshot.cluster.is_some() {
             self.preempt_in_cluster(class, task, machines.clone(), &Costs::default())

@@ -30,7 +30,7 @@ use crate::peers::Peer;
 use crate::score::RowScore;
 use crate::score::judge::{Judge, Judged};
 use crate::score::terms::Weights;
-use crate::stage::{Ordering, QueueOrder};
+use crate::stage::{Ordering, Preemption, QueueOrder};
 
 /// The base score of a policy, to which weighted terms are added.
 #[derive(Clone, Debug, PartialEq)]
@@ -60,6 +60,7 @@ pub struct Policy {
     external: Option<Arc<dyn External>>,
     hooks: Option<Arc<Hooks>>,
     ordering: Option<Ordering>,
+    preemption: Preemption,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
@@ -98,6 +99,7 @@ impl Policy {
             external: None,
             hooks: None,
             ordering: None,
+            preemption: Preemption::Policy,
             weights: Weights::BASE_ONLY,
             examine: Examine::All,
             queue: QueueOrder::RoundRobin,
@@ -149,6 +151,20 @@ impl Policy {
     #[must_use]
     pub fn ordering(&self) -> Option<Ordering> {
         self.ordering
+    }
+
+    /// Makes a policy whose victims a rule chooses. A model of Kubernetes can only follow its own rule. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_preemption(self, preemption: Preemption) -> Self {
+        Self { preemption, ..self }
+    }
+
+    /// Returns the rule of preemption. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn preemption(&self) -> Preemption {
+        self.preemption
     }
 
     /// Returns the hooks.

@@ -27,8 +27,8 @@ use crate::score::shape_fit::safety::Parts;
 use crate::score::{RowScore, best_fit, e_pvm, hybrid};
 use crate::speed::Speed;
 use crate::stage::{
-    Admit, LargestFirst, Listen, Order, Ordering, PendingLimit, Place, QueueOrder, Settings,
-    Victims,
+    Admit, LargestFirst, Listen, Order, Ordering, PendingLimit, Place, Preemption, QueueOrder,
+    RandomVictims, Settings, Victims, YoungestVictims,
 };
 use crate::state::snapshot::Snapshot;
 
@@ -69,22 +69,32 @@ pub(crate) struct Stages {
     pub admit: Option<Arc<dyn Admit>>,
     pub order: Option<Arc<dyn Order>>,
     pub schedule: Option<Arc<dyn Schedule>>,
+    pub preemption: Preemption,
     pub victims: Option<Arc<dyn Victims>>,
     pub maintain: Vec<Box<dyn Maintain>>,
     pub listen: Option<Arc<dyn Listen>>,
 }
 
 impl Stages {
-    fn of(policy: &Policy, snapshot: &Snapshot<'_>) -> Self {
+    fn of(policy: &Policy, snapshot: &Snapshot<'_>, seed: u64) -> Self {
         let by_size = (policy.ordering == Some(Ordering::LargestFirst))
             .then(|| Arc::new(LargestFirst::of(snapshot)));
         let with = |names| policy.hooks.clone().filter(|it| it.first_of(names).is_some());
+        let victims: Option<Arc<dyn Victims>> = match policy.preemption {
+            Preemption::Policy => with(&["victims"]).map(|hooks| hooks as _),
+            // The model of kube-scheduler has its own rule, which is Kubernetes'.
+            _ if policy.is_kubernetes() => None,
+            Preemption::Borg | Preemption::Never => None,
+            Preemption::Kubernetes => Some(Arc::new(YoungestVictims)),
+            Preemption::Random => Some(Arc::new(RandomVictims { seed })),
+        };
         Self {
             dispatch: None,
             admit: with(&["admit"]).map(|it| it as _),
             order: with(&["order"]).map(|it| it as _).or(by_size.clone().map(|it| it as _)),
             schedule: with(&["order", "schedule"]).map(|it| it as _).or(by_size.map(|it| it as _)),
-            victims: with(&["victims"]).map(|it| it as _),
+            preemption: policy.preemption,
+            victims,
             maintain: with(&["reserve", "peak", "timer", "resize", "provision"])
                 .map(|it| Box::new(it) as _)
                 .into_iter()
@@ -113,11 +123,20 @@ impl<'a> PassOptions<'a> {
     ) -> (Box<dyn Place<'c> + 'a>, Stages) {
         let Self { ref policy, queue, seed, speed, pending_limit } = *self;
         let policy = &*policy.for_run();
-        let stages = Stages::of(policy, &snapshot);
+        let stages = Stages::of(policy, &snapshot, seed);
         let (order, victims) = (stages.order.clone(), stages.victims.clone());
         let is_by_submission = policy.ordering.is_some();
-        let options =
-            Settings { queue, seed, speed, pending_limit, is_by_submission, order, victims };
+        let may_preempt = policy.preemption != Preemption::Never;
+        let options = Settings {
+            queue,
+            seed,
+            speed,
+            pending_limit,
+            is_by_submission,
+            order,
+            victims,
+            may_preempt,
+        };
         (policy.place(snapshot, options), stages)
     }
 }

@@ -4,7 +4,7 @@ use cell::TaskId;
 use serde::{Deserialize, Serialize};
 
 use super::Session;
-use crate::stage::{Assignment, Costs, Renamed, Step};
+use crate::stage::{Assignment, Costs, Preemption, Renamed, Step};
 use crate::state::snapshot::{Placement, Snapshot};
 
 /// What a search keeps over a pause.
@@ -80,7 +80,14 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         let snapshot = self.placer.snapshot();
         let running = victims.iter().copied().filter(|&it| snapshot.placement(it).is_some());
         let costs = Costs::of(self.stages.victims.as_deref(), snapshot, *task, running);
-        costs.key(victims) == f64::INFINITY.to_bits()
+        costs.sum(victims).is_infinite()
+    }
+
+    /// Whether a search may choose victims, which it may not if a named rule of preemption does. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn leaves_victims_to_search(&self) -> bool {
+        self.stages.preemption == Preemption::Policy
     }
 
     /// Adds a task to the queue again that was admitted before. This is unstable.

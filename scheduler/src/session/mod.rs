@@ -30,7 +30,7 @@ use self::unlimited::Unlimited;
 use crate::policy::{Additions, PassOptions, Stages};
 use crate::provision::NeedCache;
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
-use crate::stage::{Assignment, Event, Place, Step};
+use crate::stage::{Assignment, Event, Place, Preemption, Step};
 use crate::state::snapshot::{Placement, Snapshot};
 use crate::state::view::View;
 
@@ -122,9 +122,10 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Gives the session a batch queue, whose running tasks must be in the snapshot. If there is always room, nothing
     /// queues.
     pub fn set_job_queue(&mut self, mut queue: JobQueue) {
+        queue.preempts &= self.stages.preemption != Preemption::Never;
         queue.jobs_changed(self.snapshot().cell);
         queue.schedule.clone_from(&self.stages.schedule);
-        queue.victims.clone_from(&self.stages.victims);
+        queue.victims = self.stages.victims.clone().filter(|stage| stage.serves_gangs());
         self.jobs = self.placer.keep_victims_out().then(|| Box::new(queue));
     }
 

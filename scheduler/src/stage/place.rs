@@ -22,6 +22,8 @@ pub(crate) struct Settings<'a> {
     pub is_by_submission: bool,
     pub order: Option<Arc<dyn Order>>,
     pub victims: Option<Arc<dyn Victims>>,
+    /// Whether a task that finds no room may evict others.
+    pub may_preempt: bool,
 }
 
 /// A policy's score of a machine. The largest is the best.

@@ -56,13 +56,22 @@ pub(super) const GOOGLE_2011_4H: Format = Format {
 };
 
 pub(super) const OPENB: Format = Format {
-    snapshot: Some(|Reader { source, examiner, hash, .. }| {
-        Ok((openb::read(&source.lists()?, examiner, hash)?, Workload::All))
+    snapshot: Some(|reader| {
+        let cluster = openb::cluster(reader)?;
+        let mut cell =
+            openb::read(&reader.source.lists()?, &mut reader.examiner, &mut reader.hash)?;
+        if let Some(machines) = cluster {
+            cell.machines = machines.into();
+        }
+        Ok((cell, Workload::All))
     }),
-    history: Some(|Reader { source, options, examiner, hash, parents, .. }| {
+    history: Some(|reader| {
+        let cluster = openb::cluster(reader)?;
+        let Reader { source, options, examiner, hash, parents, .. } = reader;
         *parents = Parents::None;
-        openb::history(source.given, &source.lists()?, *options, examiner, hash)
+        openb::history(source.given, &source.lists()?, cluster, *options, examiner, hash)
     }),
+    takes: [true, false],
     recognises: |it| it.has_columns(&["cpu_milli", "num_gpu", "gpu_milli"]),
     ..Format::new(
         "openb",

@@ -4,10 +4,13 @@
 //! the run times are log-normal, and half of the variance of a run time's logarithm is shared by the batch.
 //!
 //! - `kinds`: the classes and machines of each workload, with their sources.
-//! - `daily`: services with usage, which do not arrive in batches.
+//! - `daily`, `bursty`: services with usage, which do not arrive in batches.
+//! - `training`: GPU jobs with gangs and priorities.
 
+mod bursty;
 mod daily;
 mod kinds;
+mod training;
 
 use std::f64::consts::TAU;
 use std::sync::Arc;
@@ -25,6 +28,7 @@ use crate::input::InputFile;
 use crate::jobs::machines::{add_alike, of_cluster};
 use crate::jobs::read::priority_of;
 use crate::scaled::scatter;
+use crate::services;
 use crate::submissions::{Run, Submission, Submissions, job_of_alike};
 
 pub(crate) const FORMAT: Format = Format {
@@ -34,7 +38,7 @@ pub(crate) const FORMAT: Format = Format {
     ..Format::new(
         "generated",
         "generated:KIND[,seed=S][,scale=F]",
-        "a synthetic workload; KIND is vm, gpu, large or services (modelled on published workloads), daily (with usage data), drift, anti-affine, or one of the experimental controls unit and small",
+        "a synthetic workload; KIND is vm, gpu, large or services (modelled on published workloads), daily or bursty (with usage data), training (with gangs and priorities), drift, anti-affine, or one of the experimental controls unit and small",
     )
 };
 
@@ -74,12 +78,43 @@ impl Draws {
     }
 }
 
-const DAILY: &str = "daily";
+/// What makes a workload.
+#[derive(Clone, Copy)]
+enum Generator {
+    Batches(&'static Kind),
+    Daily,
+    Bursty,
+    Training,
+}
+
+impl Generator {
+    fn all() -> impl Iterator<Item = Self> {
+        KINDS.iter().map(Self::Batches).chain([Self::Daily, Self::Bursty, Self::Training])
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Batches(kind) => kind.name,
+            Self::Daily => "daily",
+            Self::Bursty => "bursty",
+            Self::Training => "training",
+        }
+    }
+
+    /// Returns the parameters as a text.
+    fn tables(self) -> String {
+        match self {
+            Self::Batches(kind) => format!("{kind:?}"),
+            Self::Daily => format!("{:?}", daily::PROFILES),
+            Self::Bursty => format!("{:?}", bursty::PROFILES),
+            Self::Training => format!("{:?}", training::PARAMETERS),
+        }
+    }
+}
 
 /// The parts of a generated workload's name.
 struct Wanted {
-    /// `None` for [`DAILY`].
-    kind: Option<&'static Kind>,
+    generator: Generator,
     seed: u64,
     scale: f64,
 }
@@ -87,11 +122,10 @@ struct Wanted {
 fn parse(text: &str) -> Result<Wanted, String> {
     let mut parts = text.split(',').map(str::trim);
     let name = parts.next().unwrap_or_default();
-    let known = || KINDS.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
-    let kind = KINDS.iter().find(|kind| kind.name == name);
-    if kind.is_none() && name != DAILY {
-        return Err(format!("KIND is one of {}, {DAILY}", known()));
-    }
+    let Some(generator) = Generator::all().find(|generator| generator.name() == name) else {
+        let known: Vec<&str> = Generator::all().map(Generator::name).collect();
+        return Err(format!("KIND is one of {}", known.join(", ")));
+    };
     let (mut seed, mut scale) = (None, None);
     for part in parts {
         match part.split_once('=') {
@@ -107,7 +141,7 @@ fn parse(text: &str) -> Result<Wanted, String> {
             _ => return Err(format!("{part:?}: write `{}`", FORMAT.syntax)),
         }
     }
-    Ok(Wanted { kind, seed: seed.unwrap_or(1), scale: scale.unwrap_or(1.0) })
+    Ok(Wanted { generator, seed: seed.unwrap_or(1), scale: scale.unwrap_or(1.0) })
 }
 
 /// The arrival of a batch in seconds, its class, and the run time of each task.
@@ -150,17 +184,29 @@ fn batches(kind: &Kind, class: &'static Class, scale: f64, draws: &mut Draws) ->
 )]
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let source = reader.source;
-    let Wanted { kind, seed, scale } =
+    let Wanted { generator, seed, scale } =
         parse(source.path.unwrap_or_default()).map_err(|it| source.error(it))?;
     // The tables are the input, so that a change to them shows when a result is verified.
-    let tables = kind.map_or_else(|| format!("{:?}", daily::PROFILES), |kind| format!("{kind:?}"));
+    let tables = generator.tables();
     reader.hash.add(
         "generated",
         &InputFile::of("generated", format!("{tables} {seed} {scale}").as_bytes()),
     );
-    let Some(kind) = kind else {
-        let services = daily::services(scale, &mut Draws(scatter(seed)));
-        return crate::services::history(reader, daily::MACHINE, !seed, services);
+    let draws = &mut Draws(scatter(seed));
+    let kind = match generator {
+        Generator::Batches(kind) => kind,
+        Generator::Daily => {
+            return services::history(reader, daily::MACHINE, !seed, daily::services(scale, draws));
+        }
+        Generator::Bursty => {
+            return services::history(
+                reader,
+                bursty::MACHINE,
+                !seed,
+                bursty::services(scale, draws),
+            );
+        }
+        Generator::Training => return training::history(reader, scale, draws),
     };
     reader.parents = Parents::None;
     let amounts = |cores: f64, gib: f64| {
@@ -322,6 +368,44 @@ mod tests {
         for day in 0..5 {
             assert!(demand_at(24 * day + 14) * 10 > demand_at(24 * day + 2) * 12);
         }
+    }
+
+    #[test]
+    fn training_has_gangs_and_three_bands_and_fills_its_gpus() {
+        let [history, again, other] =
+            ["training", "training,seed=1", "training,seed=2"].map(|name| read(name).unwrap());
+        assert!(history.acts == again.acts && history.acts != other.acts);
+
+        let mut gpu_days_by_band = std::collections::BTreeMap::new();
+        for ((id, job, task), life) in history.cell.tasks().zip(&history.lives) {
+            assert_eq!(history.is_gang(id.job), job.tasks.len() > 1);
+            let days = life.duration_us(&history.acts).unwrap() as f64 / 1e6 / DAY_S;
+            *gpu_days_by_band.entry(job.priority.band()).or_insert(0.0) +=
+                days * f64::from(task.limit.gpu.count);
+        }
+        assert_eq!(
+            Vec::from_iter(gpu_days_by_band.keys()),
+            [&Band::Free, &Band::Batch, &Band::Production]
+        );
+        assert!(history.cell.jobs.iter().any(|job| job.tasks.len() == 4));
+
+        // 35 machines with 8 GPUs, for 6 days.
+        let load = gpu_days_by_band.values().sum::<f64>() / (35.0 * 8.0 * 6.0);
+        assert!((0.75..0.95).contains(&load), "{load}");
+    }
+
+    #[test]
+    fn the_hourly_peaks_of_bursty_services_add_up_to_far_more_than_their_joint_peak() {
+        let history = read("bursty").unwrap();
+        let usage = history.usage.as_ref().unwrap();
+        let used = |key, window: u64| usage.of(key, (400 + window) * 300_000_000).unwrap()[0];
+        let keys = || history.lives.iter().map(|life| life.key);
+
+        let summed_peaks: u64 =
+            keys().map(|key| (0..12).map(|window| used(key, window)).max().unwrap()).sum();
+        let joint_peak: u64 =
+            (0..12).map(|window| keys().map(|key| used(key, window)).sum()).max().unwrap();
+        assert!(summed_peaks * 10 > joint_peak * 18, "{summed_peaks} and {joint_peak}");
     }
 
     #[test]

@@ -128,7 +128,9 @@ impl JobRow {
     }
 }
 
-pub(crate) fn priority_of(band: Band) -> Priority {
+/// Returns the priority that stands for a band.
+#[must_use]
+pub fn priority_of(band: Band) -> Priority {
     Priority::new([0, 100, 116, 200, 360][band as usize]).expect("each is at most 450")
 }
 

@@ -48,10 +48,11 @@ struct Times {
     end: Option<ActEnd>,
 }
 
-/// Reads the nodes and the lives of the pods.
+/// Reads the nodes and the lives of the pods. The machines of a `cluster` replace the nodes.
 pub(crate) fn history(
     source: &str,
     lists: &Lists,
+    cluster: Option<Vec<cell::Machine>>,
     options: HistoryOptions,
     examiner: &mut Examiner,
     hash: &mut InputHash,
@@ -60,7 +61,8 @@ pub(crate) fn history(
     let mut models = Models::default();
     let mut submissions = Submissions::new(options);
     submissions.cell.users.push(USER.to_owned());
-    for node in read_nodes(&nodes, &mut models, examiner)? {
+    let listed = read_nodes(&nodes, &mut models, examiner)?;
+    for node in cluster.unwrap_or(listed) {
         submissions.add_machine(node, 0);
     }
     let pods = open_pods(&pods, POD_COLUMNS)?;

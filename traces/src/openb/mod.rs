@@ -31,7 +31,9 @@ use self::gpu::Models;
 pub(crate) use self::history::history;
 use crate::doctor::{Examiner, FindingKind};
 use crate::error::{TraceError, quoted};
+use crate::format::Reader;
 use crate::input::{InputFile, InputHash};
+use crate::jobs::machines::of_cluster;
 use crate::other_traces;
 use crate::table::{Header, Row, Table};
 
@@ -87,6 +89,21 @@ impl Lists {
         }
         Ok((nodes, pods))
     }
+}
+
+/// Returns the machines of `--cluster`, which replace those of the node list. A machine's type is the model of its GPUs.
+pub(crate) fn cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>, TraceError> {
+    if reader.source.reading.cluster.is_empty() {
+        return Ok(None);
+    }
+    let mut machines = of_cluster(reader)?;
+    for machine in
+        machines.iter_mut().flatten().filter(|machine| !machine.machine_type().is_empty())
+    {
+        machine.attributes.insert(GPU_MODEL.to_owned(), machine.machine_type().to_owned());
+    }
+    reader.examiner.tell("--cluster", "these machines replace those of the node list".to_owned());
+    Ok(machines)
 }
 
 /// Reads a node list and a pod list.

@@ -170,7 +170,8 @@ mod tests {
         let mut fixture =
             Fixture::new("name,count,cpu m,2,4", "submit,duration,cpu,tasks 0,900,1,2 5,900,4,2");
         fixture.options.policy = Policy::by_name("e-pvm").unwrap();
-        fixture.scenario.migration = Some(scenario::Migration { cost_us: 7, budget: Some(1) });
+        fixture.scenario.migration =
+            Some(scenario::Migration { cost_us: 7, budget: Some(1), restarts: false });
         fixture
     }
 

@@ -59,7 +59,10 @@ impl<'a> Script<'a> {
     }
 
     fn stop(&mut self, number: TaskNumber, cause: EndCause) -> &mut Self {
-        self.task(number, TaskEvent::Stopped { cause, machine: MachineId(0), pause_us: 0 })
+        self.task(
+            number,
+            TaskEvent::Stopped { cause, machine: MachineId(0), pause_us: 0, lost_us: 0 },
+        )
     }
 
     fn wait(&mut self, seconds: u64) -> &mut Self {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use cell::JobId;
 use traces::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
@@ -114,7 +115,7 @@ impl Invariant for Work {
             TaskEvent::Stopped { cause, pause_us, .. } => {
                 segment.speed = None;
                 segment.pause_left_us += pause_us;
-                if loses_work(cell, cause) {
+                if loses_work(cell, id.job, cause) {
                     segment.lose_unsaved_work();
                 }
             }
@@ -129,7 +130,10 @@ impl Invariant for Work {
     }
 }
 
-fn loses_work(cell: &Observed<'_>, cause: EndCause) -> bool {
+fn loses_work(cell: &Observed<'_>, job: JobId, cause: EndCause) -> bool {
+    if cause == EndCause::Migrated {
+        return cell.input.scenario.move_restarts(cell.input.history, job);
+    }
     cause.is_eviction()
         && cell.input.options.after_eviction == AfterEviction::Restart
         && !cell.input.scenario.is_recorded

@@ -73,7 +73,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             snapshot.set_present(machine.index(), machines.is_up(machine));
         }
 
-        let timeline = setup.hooks.map(|_| {
+        let timeline = setup.keeps_timeline().then(|| {
             HookTimeline::new(&setup, std::mem::take(&mut record.finished), &mut snapshot)
         });
         let past_usage = services::show(&setup, &mut snapshot);

@@ -89,7 +89,7 @@ pub(crate) struct Kernel<'a, 'w> {
     session: Session<'a, 'a>,
     /// The tasks that have other limits than the session knows.
     resized: Vec<TaskNumber>,
-    /// `None` if the policy has no hooks.
+    /// `None` unless hooks or the rule of preemption read it.
     timeline: Option<HookTimeline>,
     past_usage: Option<Arc<PastUsage>>,
 

@@ -81,6 +81,12 @@ impl<'a> Setup<'a> {
         !self.options.is_unlimited && !self.scenario.is_recorded
     }
 
+    /// Whether the scheduler reads the past of tasks.
+    pub(crate) fn keeps_timeline(&self) -> bool {
+        self.hooks.is_some()
+            || self.has_policy() && self.options.policy.preemption().reads_timeline()
+    }
+
     /// Whether a discipline is chosen, or a hook acts as one.
     pub(crate) fn has_discipline(&self) -> bool {
         self.scenario.queueing.settings.discipline.is_some()

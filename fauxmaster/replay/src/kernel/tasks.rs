@@ -133,6 +133,12 @@ pub(crate) struct TaskLog {
     pub lost_us: u64,
     pub preemptions: u32,
     pub evictions: u32,
+    /// The evictions after the warm-up.
+    #[serde(default)]
+    pub measured_evictions: u32,
+    /// Whether the last attempt that has ended was preempted.
+    #[serde(default)]
+    pub is_victim: bool,
     /// In a replay without speeds: the work after the warm-up that ended attempts have kept in the current segment.
     #[serde(default)]
     pub measured_work_us: u64,

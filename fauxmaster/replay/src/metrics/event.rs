@@ -179,11 +179,17 @@ pub(crate) enum TaskEvent {
         is_initial: bool,
     },
     KilledWaiting,
-    /// An attempt has ended. The next one begins with a pause of `pause_us`.
+    /// An attempt has ended. The next one begins with a pause of `pause_us`, which is part of `lost_us`.
     Stopped {
         cause: EndCause,
         machine: MachineId,
         pause_us: u64,
+        lost_us: u64,
+    },
+    /// That end was the task's eviction number `count` after the warm-up. In a cascade, the task made room for a victim.
+    Evicted {
+        count: u32,
+        is_cascade: bool,
     },
     /// So much running time was thrown away or added.
     LostWork(u64),

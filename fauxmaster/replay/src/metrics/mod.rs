@@ -49,6 +49,8 @@ pub struct Metric {
 enum Scope {
     Cell,
     Bands,
+    /// The same as `Bands`, with a function that says whether a band's value is only a lower bound.
+    CensoredBands(fn(&Source<'_>, Band) -> bool),
     Classes,
     Jobs(Observe),
 }
@@ -61,7 +63,7 @@ impl Metric {
         let bands: Vec<_> = Band::ALL.map(Band::name).into();
         match self.scope {
             Scope::Cell => (Vec::new(), Vec::new()),
-            Scope::Bands => (Vec::new(), bands),
+            Scope::Bands | Scope::CensoredBands(_) => (Vec::new(), bands),
             Scope::Classes => (Vec::new(), vec!["batch", "service"]),
             Scope::Jobs(_) => (
                 Summary::default().statistics().map(|it| it.0).into(),
@@ -141,6 +143,9 @@ struct Whole {
     /// Of a distribution over jobs, by [`WIDTHS`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     by_width: Option<BTreeMap<&'static str, Summary>>,
+    /// The bands whose values are only lower bounds. If there are any, so is the value of all bands.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    censored_bands: Vec<Band>,
 }
 
 /// One number of [`Metrics`]: a row of a long table.
@@ -186,7 +191,12 @@ impl Metrics {
                 let groups = source.all.jobs.by_width(observe, all, source.is_gpu_cluster);
                 by_width = Some(groups.into_iter().collect());
             }
-            Some(Whole { value, by_width })
+            let mut censored_bands = Vec::new();
+            if let Scope::CensoredBands(is_censored) = metric.scope {
+                censored_bands
+                    .extend(source.busy_bands().filter(|&band| is_censored(source, band)));
+            }
+            Some(Whole { value, by_width, censored_bands })
         };
         let mut all = Self(METRICS.iter().map(whole).collect());
         let absent = collectors::absent(source);
@@ -228,7 +238,7 @@ impl Metrics {
     #[must_use]
     pub fn rows(&self) -> Vec<Row<'_>> {
         let mut rows = Vec::new();
-        for (metric, Whole { value, by_width }) in self.iter() {
+        for (metric, Whole { value, by_width, censored_bands }) in self.iter() {
             let mut add = |statistic, by, group, value: Option<f64>, is_lower_bound| {
                 rows.extend(value.map(|value| Row {
                     metric,
@@ -244,9 +254,9 @@ impl Metrics {
                     add("value", "all", "all", *value, *lower_bound)
                 }
                 Value::Bands { value, by_band } => {
-                    add("value", "all", "all", *value, false);
+                    add("value", "all", "all", *value, !censored_bands.is_empty());
                     for (band, value) in by_band.iter().rev() {
-                        add("value", "band", band.name(), *value, false);
+                        add("value", "band", band.name(), *value, censored_bands.contains(band));
                     }
                 }
                 Value::Classes { value, by_class, lower_bounds } => {

@@ -46,7 +46,7 @@ impl Source<'_> {
     }
 
     /// Computes a value for all bands together and for each.
-    fn by_band(&self, of: impl Fn(&[Band]) -> Option<f64>) -> Value {
+    pub(super) fn by_band(&self, of: impl Fn(&[Band]) -> Option<f64>) -> Value {
         Value::Bands {
             value: of(&Band::ALL),
             by_band: self.busy_bands().map(|it| (it, of(&[it]))).collect(),

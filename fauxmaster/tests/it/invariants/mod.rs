@@ -5,6 +5,7 @@
 //! `REPLAY_SEEDS=501..9000` draws other combinations. The files of each failing case are kept, and the failure prints its
 //! command.
 
+mod delay;
 mod harm;
 mod hooks;
 mod options;
@@ -148,6 +149,9 @@ impl Case {
             "cpu_shortages",
             "rack_exposure",
             "recovery_s",
+            "delay_share",
+            "cascades",
+            "most_evictions",
         ] {
             ensure!(
                 report.metrics.value(key) == paused_report.metrics.value(key),

@@ -111,7 +111,9 @@ fn samples(name: &str, kind: &str) -> &'static str {
         ("redeploy", _) => "20m",
         ("carbon", _) => "@/carbon.csv",
         ("catalogue", _) => "@/catalogue.csv",
-        (_, "TIME" | "COST") => "0s 5s 30s 2m",
+        ("migrate", _) => "0s 5s 30s 2m restart restart",
+        ("draw-priorities", _) => "production=30%,batch=30%,free=40%",
+        (_, "TIME") => "0s 5s 30s 2m",
         (_, "N" | "SEED") => "1 2 3",
         (_, "FACTOR") => "0.5 2",
         (_, "RATE") => "0.5 2",
@@ -135,12 +137,10 @@ fn chance(name: &str, workload: &Workload) -> f64 {
         "catalogue" if !workload.is_for_rent => 0.3,
         "speeds" if workload.is_elastic => 0.9,
         "autoscaler" | "policy" => 0.85,
-        "queue" | "spot-series" | "start" | "drain" => 0.6,
+        "queue" | "spot-series" | "start" | "drain" | "conflicts" | "commit" => 0.6,
         "rules" | "migrate" | "speeds" | "gang-rack" | "after-eviction" | "spot-rate" => 0.3,
-        "thresholds" | "half-life" | "weights" | "budget" | "conflicts" | "commit" | "reclaim" => {
-            0.25
-        }
-        "start-delay" | "grace-period" | "pass-every" | "schedulers" => 0.25,
+        "thresholds" | "half-life" | "weights" | "budget" | "reclaim" => 0.25,
+        "start-delay" | "grace-period" | "pass-every" | "schedulers" | "preemption" => 0.25,
         "usage" | "right-size" | "repair-time" => 0.4,
         "max-cpu-unserved" | "max-memory-shortage" => 0.8,
         "fewest-machines" | "machine-mtbf" => 0.2,

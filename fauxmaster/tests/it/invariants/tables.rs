@@ -73,7 +73,7 @@ impl Watch for Tables {
     }
 }
 
-fn check_near(name: &str, reported: f64, computed: f64) -> anyhow::Result<()> {
+pub(super) fn check_near(name: &str, reported: f64, computed: f64) -> anyhow::Result<()> {
     let is_near = (reported - computed).abs() <= 1e-6 * computed.max(1.0);
     ensure!(is_near, "`{name}` is {reported}, but the tables give {computed}");
     Ok(())
@@ -124,9 +124,7 @@ impl Tables {
 
         // The table has the limits at the end of each attempt.
         if run.auto_limits.is_none() {
-            let lost =
-                self.attempts.iter().map(|attempt| attempt.lost_work * attempt.requested_cpu);
-            check("lost_work_core_hours", lost.sum::<f64>() / 3600.0)?;
+            super::delay::check(&self.attempts, &self.tasks, report)?;
         }
         if run.usage.as_ref().is_some_and(|usage| usage != "model")
             && run.autoscaling().is_none()

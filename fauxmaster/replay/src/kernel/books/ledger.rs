@@ -231,7 +231,7 @@ impl Kernel<'_, '_> {
             job: &job,
             starts_empty: self.setup.scenario.start == Start::Empty,
         });
-        if let Some(timeline) = &self.timeline {
+        if let Some(timeline) = self.timeline.as_ref().filter(|_| self.setup.hooks.is_some()) {
             timeline.show_closed_job(key, job.clone().record(key, history), history);
         }
         if self.books.watch.wants_records() {
@@ -262,7 +262,7 @@ impl Kernel<'_, '_> {
                 Phase::Absent | Phase::Gone => continue,
                 Phase::Running { since_us, .. } => {
                     let progress = self.progress_until_now(number);
-                    self.write_attempt_rows(number, since_us, &progress, None);
+                    self.write_attempt_rows(number, since_us, &progress, None, None);
                     FinalState::Running
                 }
                 Phase::Waiting { .. } | Phase::Starting { .. } => {

@@ -58,6 +58,7 @@ impl Kernel<'_, '_> {
         start_us: u64,
         progress: &Progress,
         cause: Option<EndCause>,
+        preemptor: Option<TaskNumber>,
     ) {
         if !self.books.keeps_ledger || !self.books.watch.wants_attempts_and_rentals() {
             return;
@@ -66,6 +67,9 @@ impl Kernel<'_, '_> {
         let history = self.setup.history;
         let task = &self.tasks[number];
         let attempt = task.log.attempt;
+        let preemptor_job_id = preemptor.map(|preemptor| {
+            self.record.jobs.of_task(&self.setup, &self.tasks, preemptor).id.clone()
+        });
         let record = AttemptRecord {
             job_id: self.record.jobs.of_task(&self.setup, &self.tasks, number).id.clone(),
             task_index: self.setup.life(number).key.index,
@@ -80,6 +84,9 @@ impl Kernel<'_, '_> {
             requested_cpu: task.load.milli_cpu as f64 / 1e3,
             requested_memory: task.load.bytes,
             requested_gpus: task.load.milli_gpu as f64 / 1e3,
+            band: task.band,
+            preemptor_job_id,
+            preemptor_task_index: preemptor.map(|preemptor| self.setup.life(preemptor).key.index),
         };
         let Some(pool) = self.books.pool.as_ref().filter(|_| self.books.watch.wants_processors())
         else {

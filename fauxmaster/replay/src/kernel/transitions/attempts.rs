@@ -110,6 +110,17 @@ impl Kernel<'_, '_> {
         cause: EndCause,
         pause_us: u64,
     ) -> MachineId {
+        self.end_attempt_for(number, cause, pause_us, None)
+    }
+
+    /// Does the same as [`Kernel::end_attempt`], and records the task that gets the room.
+    pub(in crate::kernel) fn end_attempt_for(
+        &mut self,
+        number: TaskNumber,
+        cause: EndCause,
+        pause_us: u64,
+        preemptor: Option<TaskNumber>,
+    ) -> MachineId {
         let Phase::Running { machine, since_us } = self.tasks[number].phase() else {
             unreachable!("only a running task has an attempt");
         };
@@ -121,6 +132,7 @@ impl Kernel<'_, '_> {
 
         let before_loss = self.tasks[number].progress;
         let lost_us = self.lose_work(number, cause) + pause_us;
+        let is_measured_eviction = cause.is_eviction() && self.clock().is_warm();
         let task = &mut self.tasks[number];
         task.progress.add_pause(pause_us, 0);
         task.generation += 1;
@@ -128,15 +140,22 @@ impl Kernel<'_, '_> {
         task.is_recovering = cause == EndCause::MachineFailed;
         task.log.evictions += u32::from(cause.is_eviction());
         task.log.preemptions += u32::from(cause.is_preemption());
+        task.log.measured_evictions += u32::from(is_measured_eviction);
+        task.log.is_victim = cause.is_preemption();
         task.log.lost_us += lost_us;
 
-        self.emit_task(number, TaskEvent::Stopped { cause, machine, pause_us });
+        self.emit_task(number, TaskEvent::Stopped { cause, machine, pause_us, lost_us });
+        if is_measured_eviction {
+            let count = self.tasks[number].log.measured_evictions;
+            let is_cascade = preemptor.is_some_and(|preemptor| self.tasks[preemptor].log.is_victim);
+            self.emit_task(number, TaskEvent::Evicted { count, is_cascade });
+        }
         if lost_us > 0 {
             self.emit_task(number, TaskEvent::LostWork(lost_us));
             self.emit_waste(number, pause_us);
             self.books.watch.run_ends(self.setup.life(number).key, RunEnd::Lost(lost_us));
         }
-        self.write_attempt_rows(number, since_us, &before_loss, Some(cause));
+        self.write_attempt_rows(number, since_us, &before_loss, Some(cause), preemptor);
         self.log_stop(number, machine);
         self.notify(Notice::Stopped { task: number, machine });
         self.tell_watchdog(Stop { task: number, cause: Some(cause) });

@@ -202,7 +202,9 @@ impl Kernel<'_, '_> {
         }
 
         let pause_us = self.eviction_pause_us(number, EndCause::Preempted);
-        let machine = self.end_attempt(number, EndCause::Preempted, pause_us);
+        // A task that goes with its gang, or for a discipline, is named as its own preemptor.
+        let preemptor = (by != task).then(|| self.tasks.number(by));
+        let machine = self.end_attempt_for(number, EndCause::Preempted, pause_us, preemptor);
         self.trace_event(number, TaskEventKind::Evict, Some(machine));
         self.books.watch.preempted(task, by, machine, self.setup.history);
 

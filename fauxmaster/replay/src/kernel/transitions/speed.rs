@@ -66,9 +66,13 @@ impl Kernel<'_, '_> {
     /// Throws away the work that does not survive the end of an attempt, and returns its running time.
     pub(in crate::kernel) fn lose_work(&mut self, number: TaskNumber, cause: EndCause) -> u64 {
         let scenario = &self.setup.scenario;
-        let restarts = cause.is_eviction()
-            && self.setup.options.after_eviction == AfterEviction::Restart
-            && !scenario.is_recorded;
+        let restarts = if cause == EndCause::Migrated {
+            scenario.move_restarts(self.setup.history, self.tasks.id(number).job)
+        } else {
+            cause.is_eviction()
+                && self.setup.options.after_eviction == AfterEviction::Restart
+                && !scenario.is_recorded
+        };
         let progress = &mut self.tasks[number].progress;
         match self.work.get_mut(number as usize) {
             None => self.lose_work_at_speed_1(number, cause, restarts),

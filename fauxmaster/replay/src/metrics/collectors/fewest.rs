@@ -103,9 +103,9 @@ impl Collector for Fewest {
             }
             Event::Task {
                 load,
-                what: TaskEvent::Stopped { cause: EndCause::Migrated, pause_us, .. },
+                what: TaskEvent::Stopped { cause: EndCause::Migrated, lost_us, .. },
                 ..
-            } => self.moving.add(load, pause_us),
+            } => self.moving.add(load, lost_us),
             _ => {}
         }
     }

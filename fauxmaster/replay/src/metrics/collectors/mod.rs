@@ -8,6 +8,7 @@
 pub(crate) mod allocation;
 pub(crate) mod carbon;
 pub(crate) mod cost;
+pub(crate) mod delay;
 pub(crate) mod efficiency;
 pub(crate) mod energy;
 pub(crate) mod evictions;
@@ -84,6 +85,7 @@ collectors! {
     allocation: allocation::Allocation,
     packing: packing::Averages,
     evictions: evictions::Evictions,
+    delay: delay::Delay,
     tasks: tasks::Tasks,
     spread: spread::Spread,
     schedulers: schedulers::Schedulers,
