@@ -49,14 +49,14 @@ demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a r
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
 
 .PHONY: benchmark
-benchmark: setup ## compare five policies by machines and by harm, on small workloads: out/benchmark/index.html
+benchmark: setup ## compare five policies by machines, harm and delay, on small workloads: out/benchmark/index.html
 	$(BUILD)
-	@$(EXPERIMENTS) benchmark --suite v2 --quick --brief --out out/benchmark
+	@$(EXPERIMENTS) benchmark --suite v3 --quick --brief --out out/benchmark
 
 .PHONY: benchmark-full
 benchmark-full: setup ## the benchmark at full size, with all tables: out/benchmark-full/index.html
 	$(BUILD)
-	$(EXPERIMENTS) benchmark --suite v2 --out out/benchmark-full
+	$(EXPERIMENTS) benchmark --suite v3 --out out/benchmark-full
 
 .PHONY: comparison
 comparison: setup ## the same as the demo on the whole cell: out/comparison/index.html

@@ -164,6 +164,21 @@ pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
             }),
         }],
     },
+    PublicTrace {
+        name: "philly",
+        about: "a subset of the jobs of Microsoft's GPU cluster Philly (Jeon et al., ATC '19), as Sia's simulator has it",
+        licence: "CC BY 4.0",
+        page: "https://github.com/msr-fiddle/philly-traces",
+        extracted_from: None,
+        files: &[File {
+            names: &["philly.csv"],
+            published: Some(Published {
+                address: "siasosp23/artifacts/aaf7a0de7b6cb5eab06ea020467ede5d2fd18e70/sia-simulator/traces/philly.csv",
+                sha256: "ebffb3dd1589bdf4e7bcd74496201c5ded1d557d498ee14f560463f37ec353da",
+                size: 3_444_496,
+            }),
+        }],
+    },
 ];
 
 impl Published {

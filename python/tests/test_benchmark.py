@@ -1,3 +1,4 @@
+import numpy as np
 import pytest
 
 import fauxmaster as fm
@@ -63,3 +64,18 @@ def test_version_2_also_measures_the_harm_of_a_function(tmp_path):
     spreading, packing = card.safety["cpu_unserved"].to_pylist()
     assert spreading < packing and card.worst > 0
     assert "▶ emptiest" in card.summary() and "▶ best-fit" not in card.summary()
+
+
+class Starving(fm.Policy):
+    """Never admits a task of the free band, so it has no victims."""
+
+    def admit(self, waiting, cell):
+        return np.where(waiting.band == "free", np.inf, 0)
+
+
+def test_starving_the_free_band_loses_the_priority_question(tmp_path):
+    card = fm.benchmark(Starving, suite="v3", cases=["training"], out=tmp_path, no_why=True, **SMALL)
+    rows = [row for row in card.priorities.to_pylist() if row["recovery"] == "checkpoints"]
+    delay = {(row["policy"], row["band"]): row["delay_share"] for row in rows}
+    assert delay["Starving", "free"] == 1 and delay["Starving", "all"] > 2 * delay["best-fit", "all"]
+    assert "far more free delay than random preemption: Starving" in card.summary()

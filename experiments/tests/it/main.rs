@@ -9,6 +9,7 @@ mod kept_inputs;
 mod paired_benchmark;
 mod papers;
 mod presets;
+mod priority_benchmark;
 mod program;
 mod queues;
 mod released;

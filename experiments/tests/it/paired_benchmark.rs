@@ -224,7 +224,7 @@ fn version_2_answers_every_question_without_a_download() {
 
     let said =
         site.run("benchmark --quick --seeds 1 --scores-only --cases gpu --data none --out old");
-    assert!(said.contains("Version 1") && said.contains("`--suite v2`"), "{said}");
+    assert!(said.contains("Version 1") && said.contains("`--suite v3`"), "{said}");
 }
 
 #[test]

@@ -27,7 +27,7 @@ RIVALS_IN_VERSION_2 = ("shape-fit-2", "borg-hybrid", "kube-1.34", "kube-1.34-mos
 class Scorecard:
     """The result of a benchmark. Distances are shares: 0.02 is 2 % more machines.
 
-    In version 2, `worst`, `mean` and `over_bound` refer to capacity at the first tolerance.
+    From version 2 on, `worst`, `mean` and `over_bound` refer to capacity at the first tolerance.
     """
 
     policy: str
@@ -67,6 +67,11 @@ class Scorecard:
     def safe_capacity(self) -> pa.Table:
         """`safe-capacity.csv` of version 2: the `machines` and the `factor` of each case, policy and seed."""
         return self.study._table("safe-capacity.csv")
+
+    @cached_property
+    def priorities(self) -> pa.Table:
+        """`priorities.csv` of version 3: delay and lost work by `case`, `recovery`, `policy`, `seed` and `band`."""
+        return self.study._table("priorities.csv")
 
     @property
     def worst(self) -> float:
@@ -119,6 +124,7 @@ def benchmark(
     >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
 
     `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
+    `suite="v3"` adds priorities and preemption. A built-in rival may have options, as in `"best-fit --migrate 30s"`.
     The benchmark is a `study` in `out`, so a second call repeats only the runs of a changed function.
     The other parameters are the options of `experiments benchmark`, such as `suite` and `with_inputs`.
     Each lost case gets a page that explains it; `no_why=True` saves that time, as in a parameter search.
@@ -126,7 +132,7 @@ def benchmark(
     for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:
         if isinstance(value, str):
             raise TypeError(f"{name} is a list, such as [{value!r}]")
-    if against is RIVALS and options.get("suite") == "v2":
+    if against is RIVALS and options.get("suite") in ("v2", "v3"):
         against = RIVALS_IN_VERSION_2
     functions: dict[str, Policy] = {}
     names = list(dict.fromkeys(_plain([policy, *against], functions)))

@@ -1,4 +1,4 @@
-//! The result that `--brief` prints: one table, whatever went wrong, and one line about skipped cases.
+//! The result that `--brief` prints: the rankings, whatever went wrong, and one line about skipped cases.
 
 use super::Benchmark;
 use crate::chart::table::Table;
@@ -13,14 +13,15 @@ pub(super) fn text(
     benchmark: &Benchmark,
     scope: &str,
     legend: &str,
-    ranking: &Table,
+    rankings: &[Table],
     caveats: impl Iterator<Item = String>,
 ) -> String {
     let line = |sentence: &str| format!("{}\n", sentence.replace(char::is_control, " "));
     let mut text = line(scope);
-    if !ranking.rows.is_empty() {
-        text += legend;
-        text += &format!("\n{}\n\n", ranking.text());
+    let shown = rankings.iter().filter(|ranking| !ranking.rows.is_empty());
+    let tables: String = shown.map(|ranking| format!("{}\n\n", ranking.text())).collect();
+    if !tables.is_empty() {
+        text += &format!("{legend}\n{tables}");
     }
     text.extend(caveats.chain(skipped_cases(benchmark)).map(|sentence| line(&sentence)));
     text

@@ -10,7 +10,7 @@ use super::{Benchmark, Case};
 pub(super) const FIRST_TUNING_SEED: u32 = 100_001;
 
 /// What a case measures.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Question {
     /// The fewest machines within a tolerance for waiting.
@@ -20,6 +20,8 @@ pub(super) enum Question {
     Safety,
     /// The fewest machines within limits on waiting and harm, at the best factor of overcommitment.
     SafeCapacity,
+    /// The delay and the lost work in a full cell.
+    Priorities,
 }
 
 impl Question {
@@ -28,11 +30,32 @@ impl Question {
             Self::Capacity => "capacity",
             Self::Safety => "safety",
             Self::SafeCapacity => "safe-capacity",
+            Self::Priorities => "priorities",
         }
     }
 }
 
-/// The method of a suite with `statistics: paired`.
+/// How a victim gets its work back. Each case about priorities runs in both ways.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Recovery {
+    Restarts,
+    Checkpoints,
+}
+
+impl Recovery {
+    pub(super) const ALL: [Self; 2] = [Self::Restarts, Self::Checkpoints];
+
+    pub(super) const CHECKPOINT_INTERVAL: &str = "30m";
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Restarts => "restarts",
+            Self::Checkpoints => "checkpoints",
+        }
+    }
+}
+
+/// The method of a suite with `statistics: paired` or `paired-v3`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Method {
     /// What the page says about the configuration.
@@ -42,6 +65,9 @@ pub(super) struct Method {
     pub max_cpu_unserved: String,
     pub max_memory_shortage: String,
     pub tuning_seed_count: NonZeroU16,
+    /// Whether this is the method of version 3, in which a difference below a metric's threshold is a tie.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_thresholds: bool,
 }
 
 /// What such a suite says about a case.
@@ -67,6 +93,7 @@ impl Role {
 pub(super) struct Part<'b> {
     pub tolerance: &'b str,
     pub factor: Option<f64>,
+    pub recovery: Option<Recovery>,
     pub seed: u32,
 }
 
@@ -77,6 +104,10 @@ impl Part<'_> {
 }
 
 impl Benchmark {
+    pub(super) fn has_thresholds(&self) -> bool {
+        self.method.as_ref().is_some_and(|method| method.has_thresholds)
+    }
+
     /// Returns the tolerances at which a case is run.
     pub(super) fn tolerances(&self, case: &Case) -> &[String] {
         match &self.method {
@@ -96,10 +127,22 @@ impl Benchmark {
             factors = case.role.factors.iter().copied().map(Some).collect();
         }
 
+        let recoveries = match case.role.question {
+            Question::Priorities => Recovery::ALL.map(Some).into(),
+            Question::Capacity | Question::Safety | Question::SafeCapacity => vec![None],
+        };
+
         let mut parts = Vec::new();
         for tolerance in self.tolerances(case) {
             for &factor in &factors {
-                parts.extend(seeds.iter().map(|&seed| Part { tolerance, factor, seed }));
+                for &recovery in &recoveries {
+                    parts.extend(seeds.iter().map(|&seed| Part {
+                        tolerance,
+                        factor,
+                        recovery,
+                        seed,
+                    }));
+                }
             }
         }
         parts
@@ -109,6 +152,7 @@ impl Benchmark {
     pub(super) fn folder(&self, case: &Case, part: Part<'_>) -> String {
         let variant = match part.factor {
             _ if self.method.is_none() => String::new(),
+            _ if let Some(recovery) = part.recovery => format!("/{}-seed", recovery.name()),
             Some(factor) => format!("/factor-{factor}-seed"),
             None if case.role.question == Question::Safety => "/seed".to_owned(),
             None => format!("/tolerance-{}-seed", part.tolerance.trim_end_matches('%')),

@@ -4,12 +4,13 @@
 //! the policies as its factor, so all that studies can do holds here too.
 //!
 //! - `suite`: the file, and the studies that it stands for.
-//! - `runs`: the runs of all studies as one list.
+//! - `entrants`: the policies, alone or with options. `runs`: the runs of all studies as one list.
 //! - `scorecard`: the runs as distances from the best. `tables`: what is shown of them.
-//! - `method`: the three questions of a suite with paired statistics. `paired`: the report of such a suite.
+//! - `method`: the questions of a suite with paired statistics. `paired`: the report of such a suite.
 //! - `brief`: the short result for a terminal.
 
 mod brief;
+mod entrants;
 mod method;
 mod paired;
 mod runs;
@@ -20,13 +21,12 @@ mod tables;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
-use anyhow::{Context, ensure};
-use fauxmaster::kube::config::policy_by_name;
-use fauxmaster::measure::Measured;
+use anyhow::ensure;
 use fauxmaster::metrics::distinct;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use self::entrants::Entrant;
 use self::method::{Method, Role};
 use self::suite::Suite;
 use super::file::{Map, Run, hint};
@@ -43,6 +43,8 @@ use crate::public_traces::DataArgs;
 #[non_exhaustive]
 pub struct BenchmarkArgs {
     /// Placement policies to compare [default: the suite's policies]
+    ///
+    /// A policy may have options that change the scheduler, as in "shape-fit-2 --preemption kubernetes".
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub policies: Vec<String>,
     /// Run only these cases of the suite
@@ -50,10 +52,10 @@ pub struct BenchmarkArgs {
     pub cases: Vec<String>,
     /// Number of random samples of each workload
     ///
-    /// The suite sets the default. With --quick, the default is 2, or 3 for suite v2.
+    /// The suite sets the default. With --quick, the default is 2 for suite v1, 3 for v2 and 5 for v3.
     #[arg(long, value_name = "N")]
     pub seeds: Option<NonZeroU16>,
-    /// Skip the variants that add a queue order and migration to each policy
+    /// Skip the suite's variants of policies, such as those with migration
     #[arg(long)]
     pub scores_only: bool,
     /// Print only the policy ranking, failures and skipped cases
@@ -67,10 +69,10 @@ pub struct BenchmarkArgs {
     /// policies, the cases of the first policy do.
     #[arg(long)]
     no_why: bool,
-    /// Benchmark suite: v1, v2 or your own suite file [default: v1]
+    /// Benchmark suite: v1, v2, v3 or your own suite file [default: v1]
     ///
     /// Suite v1 measures only how many machines a policy needs. Suite v2 also measures the harm of tight packing,
-    /// such as unserved CPU demand and memory shortages.
+    /// such as unserved CPU demand and memory shortages. Suite v3 adds priorities and preemption.
     #[arg(long, value_name = "FILE")]
     pub suite: Option<PathBuf>,
     /// Where the public traces are.
@@ -88,6 +90,9 @@ const QUICK_SEED_COUNT: u16 = 2;
 
 /// The confidence interval of two samples is too wide to show any difference.
 const PAIRED_QUICK_SEED_COUNT: u16 = 3;
+
+/// The fewest samples with which the sign test can decide, however much the differences vary.
+const DECISIVE_QUICK_SEED_COUNT: u16 = 5;
 
 pub(super) const TEMPLATE: &str = include_str!("../../../templates/benchmark.html");
 
@@ -141,29 +146,13 @@ struct Case {
     role: Role,
 }
 
-/// A policy, alone or with stages.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Entrant {
-    name: String,
-    policy: String,
-    /// Whether it only chooses machines. The others are whole schedulers, and take part only in replays that are no controls.
-    is_score: bool,
-    options: Map,
-}
-
-impl Entrant {
-    fn takes_part(&self, case: &Case) -> bool {
-        self.is_score || case.run == Run::Replay && !case.is_control
-    }
-}
-
 impl Benchmark {
     pub(super) const fn explains_losses(&self) -> bool {
         self.printing.explains_losses
     }
 
     pub(super) fn has_built_in_suite(&self) -> bool {
-        [suite::VERSION_1, suite::VERSION_2].contains(&self.text.as_str())
+        suite::BUILT_IN.iter().any(|suite| suite.text == self.text)
     }
 
     pub(super) const fn is_brief(&self) -> bool {
@@ -177,10 +166,12 @@ impl Benchmark {
         records: &'p Records,
     ) -> Vec<Ranking<'p>> {
         let outcomes = runs::all(self, studies, records);
-        match self.method {
+        let mut rankings = match self.method {
             Some(_) => paired::rankings(self, &outcomes),
             None => scorecard::rankings(&scorecard::rows(self, studies, records), &outcomes),
-        }
+        };
+        rankings.iter_mut().for_each(Ranking::forgive_negligible_losses);
+        rankings
     }
 
     /// Whether a plan with so many studies can be this benchmark.
@@ -208,61 +199,6 @@ pub(super) fn add_files(
     }
 }
 
-/// Returns the entrants with a custom policy or, if there is none, those whose policy is not one of the suite's.
-fn own_entrants(entrants: &[Entrant], suite: &Suite, host: &dyn Host) -> Vec<String> {
-    let hosted = host.own_policies();
-    let is_custom = |entrant: &Entrant| {
-        hosted.as_ref().is_some_and(|own| own.policies.contains_key(&entrant.policy))
-            || scheduler::Policy::by_name(&entrant.policy).is_ok_and(|policy| policy.is_own())
-    };
-    let has_custom = entrants.iter().any(is_custom);
-    let is_own = |entrant: &&Entrant| {
-        if has_custom { is_custom(entrant) } else { !suite.policies.contains(&entrant.policy) }
-    };
-    entrants.iter().filter(is_own).map(|entrant| entrant.name.clone()).collect()
-}
-
-/// Whether a policy decides more than the machine of a task.
-fn is_whole_scheduler(name: &str, host: &dyn Host) -> anyhow::Result<bool> {
-    let (base, mut is_whole) = (name.strip_suffix(replay::Options::OPTIMISED), false);
-    host.with_policy(name, true, &mut |custom, _| {
-        let policy = custom.map_or_else(|| policy_by_name(base.unwrap_or(name)), Ok)?;
-        is_whole = policy
-            .hooks()
-            .is_some_and(|it| it.first_of(&["admit", "order", "schedule", "timer"]).is_some());
-        Ok(Measured::default())
-    })?;
-    Ok(is_whole || base.is_some())
-}
-
-fn entrants(suite: &Suite, args: &BenchmarkArgs, host: &dyn Host) -> anyhow::Result<Vec<Entrant>> {
-    let names = args.policies_of(suite);
-    ensure!(distinct(names).len() == names.len(), "--policies names a policy twice");
-    let mut all = Vec::new();
-    for name in names {
-        let is_score = !is_whole_scheduler(name, host).context("--policies")?;
-        all.push(Entrant {
-            name: name.clone(),
-            policy: name.clone(),
-            is_score,
-            options: Map::new(),
-        });
-    }
-    let scores: Vec<Entrant> = all.iter().filter(|it| it.is_score).cloned().collect();
-    ensure!(
-        !scores.is_empty(),
-        "--policies needs a policy that only chooses machines, to measure distances from"
-    );
-    for (stages, options) in suite.schedulers.iter().filter(|_| !args.scores_only) {
-        let with_stages = |it: &Entrant| {
-            let (name, options) = (format!("{}+{stages}", it.name), options.clone());
-            Entrant { name, options, is_score: false, ..it.clone() }
-        };
-        all.extend(scores.iter().map(with_stages));
-    }
-    Ok(all)
-}
-
 /// Runs a benchmark as [`run`](super::run) does a study.
 ///
 /// # Errors
@@ -278,9 +214,23 @@ pub fn benchmark(
         anyhow::bail!("--cases: the suite has no case `{name}`; {}", hint(name, known()));
     }
     let method = suite.method(args.quick);
-    host.load_files_among(wanted.policies_of(&suite), args.with_inputs)?;
-    let entrants = entrants(&suite, wanted, host)?;
-    let quick_count = if method.is_some() { PAIRED_QUICK_SEED_COUNT } else { QUICK_SEED_COUNT };
+    let names = wanted.policies_of(&suite).iter();
+    let policies: Vec<String> = names.map(|name| entrants::split(name).0.to_owned()).collect();
+    host.load_files_among(&policies, args.with_inputs)?;
+
+    let wanted_cases = || {
+        suite
+            .cases
+            .iter()
+            .filter(|(name, _)| wanted.cases.is_empty() || wanted.cases.contains(name))
+    };
+    let questions = distinct(wanted_cases().map(|(_, written)| written.question));
+    let entrants = entrants::all(&suite, wanted, args.quick, &questions, host)?;
+    let quick_count = match &method {
+        None => QUICK_SEED_COUNT,
+        Some(method) if method.has_thresholds => DECISIVE_QUICK_SEED_COUNT,
+        Some(_) => PAIRED_QUICK_SEED_COUNT,
+    };
     let usual_count = if args.quick { quick_count } else { suite.seeds.get() };
     let mut plan = Benchmark {
         title: suite.title.clone(),
@@ -291,7 +241,7 @@ pub fn benchmark(
         seed_count: wanted.seeds.map_or(usual_count, NonZeroU16::get),
         cases: Vec::new(),
         skipped: Vec::new(),
-        highlighted: own_entrants(&entrants, &suite, host),
+        highlighted: entrants::own_names(&entrants, &suite, host),
         entrants,
         method,
         reports_harm: false,
@@ -302,9 +252,7 @@ pub fn benchmark(
         },
     };
     let mut sources = Vec::new();
-    for (name, written) in
-        suite.cases.iter().filter(|it| wanted.cases.is_empty() || wanted.cases.contains(&it.0))
-    {
+    for (name, written) in wanted_cases() {
         if args.quick && written.quick.is_none() {
             ensure!(wanted.cases.is_empty(), "--cases: `{name}` has no quick version");
             plan.printing.cases_without_quick_version.push(name.clone());
@@ -329,6 +277,7 @@ pub fn benchmark(
             is_control: written.control,
             is_sampled: options.contains_key("load")
                 || options.contains_key("redeploy")
+                || options.contains_key("draw-priorities")
                 || options.values().any(|it| it.to_string().contains("${seed}")),
         };
         let level = |it: &Entrant| {

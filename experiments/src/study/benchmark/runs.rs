@@ -89,7 +89,7 @@ pub(super) fn contender<'b>(
         value,
         can_win: entrant.is_score,
         has_lost,
-        is_variant: !entrant.options.is_empty(),
+        is_variant: !entrant.options.is_empty() || !entrant.questions.is_empty(),
         samples: outcomes
             .iter()
             .filter(|outcome| outcome.entrant.name == entrant.name)

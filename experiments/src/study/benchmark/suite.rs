@@ -1,5 +1,6 @@
 //! The file of a suite, and the studies that its cases stand for.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::path::Path;
 
@@ -10,15 +11,28 @@ use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use super::Case;
-use super::method::{Method, Part, Question, Role};
-use super::paired::SAFETY_MEASURES;
+use super::method::{Method, Part, Question, Recovery, Role};
+use super::paired::{SAFETY_MEASURES, priority_metrics};
 use super::scorecard::{HARM_METRICS, METRICS};
+use super::{Case, entrants};
 use crate::public_traces::{PUBLIC_TRACES, PublicTrace};
 use crate::study::file::{Map, Mistake, Run, Source, error_in, hint, mistake, parse};
 
 pub(super) const VERSION_1: &str = include_str!("../../../suite.yaml");
-pub(super) const VERSION_2: &str = include_str!("../../../suite-v2.yaml");
+
+/// A suite that comes with the program.
+pub(super) struct BuiltIn {
+    /// The value of `--suite`.
+    name: &'static str,
+    file: &'static str,
+    pub text: &'static str,
+}
+
+pub(super) const BUILT_IN: [BuiltIn; 3] = [
+    BuiltIn { name: "v1", file: "suite.yaml", text: VERSION_1 },
+    BuiltIn { name: "v2", file: "suite-v2.yaml", text: include_str!("../../../suite-v2.yaml") },
+    BuiltIn { name: "v3", file: "suite-v3.yaml", text: include_str!("../../../suite-v3.yaml") },
+];
 
 /// The defaults of a suite with paired statistics.
 const HARM_MAX: &str = "0.1%";
@@ -31,9 +45,15 @@ const VARIANTS_MAX: usize = 100;
 const FIXED: [&str; 6] =
     ["policy", "queue", "trials", "fewest-machines", "pending-share", "pending-allowance"];
 
+/// Options that a case about priorities leaves to the benchmark and its entrants.
+const FIXED_FOR_PRIORITIES: [&str; 4] =
+    ["after-eviction", "checkpoint-interval", "preemption", "drain"];
+
 /// Options that change the scheduler, and neither the workload nor the measure.
-const OF_SCHEDULERS: [&str; 9] = [
+pub(super) const OF_SCHEDULERS: [&str; 11] = [
     "queue",
+    "preemption",
+    "budget",
     "migrate",
     "migration-budget",
     "pass-every",
@@ -59,6 +79,11 @@ pub(super) struct Suite {
     /// The shares at which capacity is measured, instead of `share` alone.
     #[serde(default)]
     tolerances: Vec<Share>,
+    quick_tolerances: Option<Vec<Share>>,
+    /// For some questions, further entrants that add options or the optimizer to a policy.
+    #[serde(default)]
+    variants: BTreeMap<Question, Vec<String>>,
+    quick_variants: Option<BTreeMap<Question, Vec<String>>>,
     /// The limits of safe capacity.
     max_cpu_unserved: Option<Share>,
     max_memory_shortage: Option<Share>,
@@ -77,10 +102,11 @@ pub(super) struct Suite {
     origin: Option<(String, Lines)>,
 }
 
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Statistics {
     Paired,
+    PairedV3,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -102,7 +128,7 @@ pub(super) struct Written {
     /// What `--quick` replaces. Without it, the case is left out then.
     pub quick: Option<Map>,
     #[serde(default)]
-    question: Question,
+    pub question: Question,
     source: Option<String>,
     setting: Option<String>,
     #[serde(default)]
@@ -198,7 +224,12 @@ impl Written {
     }
 
     /// Checks the fields that are about the case's question. The mistake's field is relative to the case.
-    fn check_question(&self, is_paired: bool) -> Result<(), Mistake> {
+    fn check_question(&self, statistics: Option<Statistics>) -> Result<(), Mistake> {
+        let is_paired = statistics.is_some();
+        if self.question == Question::Priorities {
+            check_version_3(statistics, &[("question", true)])?;
+            self.check_priorities()?;
+        }
         let is_capacity = self.question == Question::Capacity;
         let paired_fields = [("question", !is_capacity), ("source", self.source.is_some())];
         check_paired(is_paired, &paired_fields)?;
@@ -247,6 +278,24 @@ impl Written {
         Ok(())
     }
 
+    fn check_priorities(&self) -> Result<(), Mistake> {
+        let quick = self.quick.iter().flat_map(Map::keys).map(|name| ("quick", name));
+        let mut names = self.options.keys().map(|name| ("options", name)).chain(quick);
+        if let Some((field, name)) =
+            names.find(|(_, name)| FIXED_FOR_PRIORITIES.contains(&&*name.replace('_', "-")))
+        {
+            return mistake(format!("{field}.{name}"), "a case about priorities cannot set this");
+        }
+        // A replay that drains would end earlier under a policy that never starts some tasks.
+        if ["until", "for"].iter().all(|&name| self.options.get(name).is_none_or(Value::is_null)) {
+            return mistake(
+                "options",
+                "a case about priorities needs `until` or `for`, so that all policies are measured over the same period",
+            );
+        }
+        Ok(())
+    }
+
     /// Returns the options with the paths of public traces in a data folder, or what is missing there.
     pub(super) fn options_in(&self, folder: &Path, is_quick: bool) -> Result<Map, String> {
         let replaced = self.quick.iter().filter(|_| is_quick).flatten();
@@ -274,15 +323,27 @@ fn check_paired(is_paired: bool, fields: &[(&str, bool)]) -> Result<(), Mistake>
     }
 }
 
+/// Refuses the first of these fields that is given, unless the suite has the method of version 3.
+fn check_version_3(statistics: Option<Statistics>, fields: &[(&str, bool)]) -> Result<(), Mistake> {
+    match fields.iter().find(|(_, is_given)| *is_given && statistics != Some(Statistics::PairedV3))
+    {
+        Some((field, _)) => mistake(*field, "this needs `statistics: paired-v3` in the suite"),
+        None => Ok(()),
+    }
+}
+
 impl Suite {
-    /// Reads a file, or a suite that comes with the program. A file named `v1` or `v2` comes first.
+    /// Reads a file, or a suite that comes with the program. A file with the name of such a suite comes first.
     pub(super) fn read(path: Option<&Path>) -> anyhow::Result<Self> {
-        let is_version = |name: &str| path.is_some_and(|path| path == name && !path.is_file());
-        let (file, text) = match path.filter(|_| !is_version("v1")) {
-            None => ("suite.yaml".to_owned(), VERSION_1.to_owned()),
-            Some(_) if is_version("v2") => ("suite-v2.yaml".to_owned(), VERSION_2.to_owned()),
-            Some(path) => jobfile::read_text(path)
-                .map_err(|problem| anyhow::anyhow!("{problem}; --suite is v1, v2 or a file"))?,
+        let is_meant =
+            |suite: &&BuiltIn| path.is_none_or(|path| path == suite.name && !path.is_file());
+        let (file, text) = match (BUILT_IN.iter().find(is_meant), path) {
+            (None, Some(path)) => jobfile::read_text(path)
+                .map_err(|problem| anyhow::anyhow!("{problem}; --suite is v1, v2, v3 or a file"))?,
+            (suite, _) => {
+                let BuiltIn { file, text, .. } = suite.unwrap_or(&BUILT_IN[0]);
+                ((*file).to_owned(), (*text).to_owned())
+            }
         };
         let (mut suite, lines): (Self, _) =
             parse(Some(&file), &text, "a suite, which begins like `title: My cases`")?;
@@ -298,10 +359,12 @@ impl Suite {
 
     /// Returns the method of a suite with paired statistics. The quick version chooses factors on one seed.
     pub(super) fn method(&self, is_quick: bool) -> Option<Method> {
-        let Statistics::Paired = self.statistics?;
+        let statistics = self.statistics?;
         let limit =
             |share: &Option<Share>| share.as_ref().map_or(HARM_MAX, |share| &share.0).to_owned();
-        let tolerances = distinct(self.tolerances.iter().map(|share| share.0.clone()));
+        let tolerances =
+            self.quick_tolerances.as_ref().filter(|_| is_quick).unwrap_or(&self.tolerances);
+        let tolerances = distinct(tolerances.iter().map(|share| share.0.clone()));
         Some(Method {
             about: self.about.clone().unwrap_or_default(),
             tolerances: if tolerances.is_empty() { vec![self.share.clone()] } else { tolerances },
@@ -312,7 +375,37 @@ impl Suite {
             } else {
                 self.tuning_seeds.unwrap_or(TUNING_SEED_COUNT)
             },
+            has_thresholds: statistics == Statistics::PairedV3,
         })
+    }
+
+    /// Returns the names of the further entrants of a question.
+    pub(super) fn variants(&self, question: Question, is_quick: bool) -> &[String] {
+        let variants = self.quick_variants.as_ref().filter(|_| is_quick).unwrap_or(&self.variants);
+        variants.get(&question).map_or(&[], Vec::as_slice)
+    }
+
+    fn check_variants(&self) -> Result<(), Mistake> {
+        let quick = self.quick_variants.iter().flatten().map(|entry| ("quick-variants", entry));
+        for (field, (question, names)) in
+            self.variants.iter().map(|entry| ("variants", entry)).chain(quick)
+        {
+            for (position, name) in names.iter().enumerate() {
+                let field = format!("{field}.{}[{position}]", question.name());
+                let (policy, options) = entrants::split(name);
+                if let Err(error) = entrants::parse_options(options) {
+                    return mistake(field, error.to_string());
+                }
+                let plain = policy.trim_end_matches(replay::Options::OPTIMISED);
+                if plain == name || self.policies.iter().all(|policy| policy != plain) {
+                    return mistake(
+                        field,
+                        "expected one of the suite's policies, with options or with `+optimizer`",
+                    );
+                }
+            }
+        }
+        Ok(())
     }
 
     fn check_method(&self) -> Result<(), Mistake> {
@@ -325,11 +418,22 @@ impl Suite {
             ("tuning-seeds", self.tuning_seeds.is_some()),
         ];
         check_paired(is_paired, &paired_fields)?;
+        let version_3_fields = [
+            ("quick-tolerances", self.quick_tolerances.is_some()),
+            ("variants", !self.variants.is_empty()),
+            ("quick-variants", self.quick_variants.is_some()),
+        ];
+        check_version_3(self.statistics, &version_3_fields)?;
+        self.check_variants()?;
         if self.tolerances.len() > VARIANTS_MAX {
             return mistake("tolerances", format!("expected at most {VARIANTS_MAX}"));
         }
+        if self.quick_tolerances.as_ref().is_some_and(|tolerances| tolerances.len() > VARIANTS_MAX)
+        {
+            return mistake("quick-tolerances", format!("expected at most {VARIANTS_MAX}"));
+        }
         self.cases.iter().try_for_each(|(name, case)| {
-            case.check_question(is_paired).map_err(|wrong| Mistake {
+            case.check_question(self.statistics).map_err(|wrong| Mistake {
                 field: format!("cases.{name}.{}", wrong.field),
                 ..wrong
             })
@@ -389,9 +493,17 @@ impl Suite {
         case: &Case,
         options: &Map,
         levels: &Map,
-        Part { tolerance, factor, seed }: Part<'_>,
+        Part { tolerance, factor, recovery, seed }: Part<'_>,
     ) -> anyhow::Result<Source> {
+        let of_priorities = priority_metrics();
         let (mut all, mut metrics) = match case.run {
+            _ if let Some(recovery) = recovery => {
+                let mut all = json!({ "start": "empty", "after-eviction": "restart" });
+                if recovery == Recovery::Checkpoints {
+                    all["checkpoint-interval"] = Recovery::CHECKPOINT_INTERVAL.into();
+                }
+                (all, of_priorities.iter().map(String::as_str).collect())
+            }
             _ if case.role.question == Question::Safety => (
                 json!({ "start": "empty" }),
                 SAFETY_MEASURES.iter().map(|measure| measure.key).collect(),

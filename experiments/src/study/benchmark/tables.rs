@@ -16,8 +16,8 @@ use crate::study::plan::Planned;
 use crate::study::report::Files;
 use crate::study::results::{Records, Results, fields};
 
-const ABOUT_VERSION_2: &str = "Version 1 rewards only tight packing. `--suite v2` also measures overload and \
-    failures, and configures Kubernetes and Borg as their operators would.";
+const ABOUT_LATER_VERSIONS: &str = "Version 1 rewards only tight packing. `--suite v3` also measures overload, \
+    failures and preemption, and configures Kubernetes and Borg as their operators would.";
 
 /// Makes a CSV file. Each row has texts, and then numbers.
 pub(super) fn csv(
@@ -485,7 +485,8 @@ pub(super) fn add_files(
     add("costs", &of_replay_costs(&COSTS, &rows, entrants), Some(without_cpu));
     let mut findings = findings(benchmark, &rows, &headlines);
     let flaws = flawed.iter().map(|(name, why)| format!("LEFT OUT {name}: {why}."));
-    let pointer = (benchmark.text == super::suite::VERSION_1).then(|| ABOUT_VERSION_2.to_owned());
+    let pointer =
+        (benchmark.text == super::suite::VERSION_1).then(|| ABOUT_LATER_VERSIONS.to_owned());
     let caveats = oracles.into_iter().chain(flaws).chain(small_cells(&rows)).chain(pointer);
     findings.extend(runs::deciding_tasks(&runs::all(benchmark, studies, records)));
     findings.extend(caveats.clone());
@@ -510,7 +511,7 @@ pub(super) fn add_files(
             benchmark,
             &brief_scope,
             brief::LEGEND,
-            &of_headlines(&headlines, true),
+            &[of_headlines(&headlines, true)],
             caveats,
         );
     }

@@ -8,11 +8,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::choice::{Duel, Side};
+use super::evictions::{CostlyEviction, Losses};
 use super::observer::{Observed, Stuck};
 use super::pages;
-use super::ranking::{MACHINES, measures_waiting};
+use super::ranking::{MACHINES, is_negligible, measures_waiting, threshold_of};
 use super::rerun::{LastStep, Rerun, Round};
-use super::waiting::{Resource, Shape, shapes, short};
+use super::waiting::{Resource, Shape, clock, shapes, short};
 use crate::chart::table::Table;
 use crate::explorer;
 use crate::number::{count, counted, percent};
@@ -58,6 +59,8 @@ pub struct Explanation {
     metrics: Vec<Compared>,
     stranded: Option<&'static str>,
     divergence_s: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evictions: Option<Vec<CostlyEviction>>,
     /// The path of the page within the study's folder.
     pub(crate) page: String,
     pub(crate) text: String,
@@ -75,10 +78,10 @@ struct Compared {
 
 /// A part of the text.
 #[derive(Serialize)]
-struct Section {
-    heading: &'static str,
-    sentences: Vec<String>,
-    table: Option<Table>,
+pub(super) struct Section {
+    pub heading: &'static str,
+    pub sentences: Vec<String>,
+    pub table: Option<Table>,
 }
 
 impl Explanation {
@@ -98,7 +101,12 @@ impl Explanation {
         let mut setting = writer.setting();
         setting
             .extend(warnings.iter().map(|warning| format!("Warning about the study: {warning}.")));
-        let sections = [writer.waiting(&shapes), writer.stranding(&metrics), writer.divergence()];
+        let mut sections: Vec<Section> = rerun
+            .losses
+            .iter()
+            .flat_map(|losses| losses.sections(writer.loser, writer.winner))
+            .collect();
+        sections.extend([writer.waiting(&shapes), writer.stranding(&metrics), writer.divergence()]);
 
         let lines = |sentences: &[String]| -> String {
             sentences
@@ -149,6 +157,7 @@ impl Explanation {
                 .divergence_us
                 .filter(|_| writer.is_replay)
                 .map(|us| us as f64 / 1e6),
+            evictions: rerun.losses.as_ref().map(|losses| losses.costliest.clone()),
             page: pages::path_of(duel),
             text,
             html: explorer::page(
@@ -219,6 +228,14 @@ impl Writer<'_> {
             value(duel.loser),
             value(duel.winner)
         ));
+        let threshold = threshold_of(duel.metric);
+        let difference = (duel.loser.value - duel.winner.value).abs();
+        if difference > 0.0 && is_negligible(difference, threshold) {
+            sentences.push(format!(
+                "A difference below {} is too small to matter.",
+                amount(threshold, unit)
+            ));
+        }
         let own_machines =
             [duel.loser, duel.winner].map(|side| side.sample.record.number(MACHINES));
         if let [Some(of_loser), Some(of_winner)] = own_machines
@@ -472,11 +489,18 @@ impl Writer<'_> {
     }
 
     fn divergence(&self) -> Section {
-        let seconds = self.opening_us() / 1_000_000;
-        let time = format!("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+        let time = clock(self.opening_us());
+        let opens_at_eviction =
+            self.rerun.losses.as_ref().and_then(Losses::deciding_eviction_us).is_some();
         let mut sentences = vec![match self.rerun.divergence_us {
             _ if !self.is_replay => {
                 "A packing has no clock, so the explorer shows the finished packings.".to_owned()
+            }
+            Some(_) if opens_at_eviction => {
+                format!(
+                    "The explorer opens at {time}, just after the costliest eviction under {}.",
+                    self.loser
+                )
             }
             Some(_) => format!(
                 "The explorer opens at {time}, when the queue starts to grow longer under {}.",

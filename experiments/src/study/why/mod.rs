@@ -6,10 +6,11 @@
 //! - `ranking`: the cases, with the runs of each policy. `choice`: the two runs that the user means.
 //! - `rerun`: repeats these runs. `observer`: what is collected meanwhile.
 //! - `waiting`: the shapes of the waiting tasks, and the moment of divergence.
-//! - `explanation`: sentences and tables. `room`: the sentences about one waiting task.
+//! - `explanation`: sentences and tables. `evictions`: those about lost work. `room`: the sentences about one waiting task.
 //! - `pages`: their files in the study's folder.
 
 mod choice;
+mod evictions;
 mod explanation;
 mod observer;
 mod pages;
@@ -27,7 +28,7 @@ use self::choice::Duel;
 pub use self::explanation::Explanation;
 pub(super) use self::pages::Link;
 use self::pages::Pages;
-pub(super) use self::ranking::{Contender, Ranking, Sample};
+pub(super) use self::ranking::{Contender, Ranking, Sample, is_negligible, threshold_of};
 use super::benchmark::Benchmark;
 use super::lab::Lab;
 use super::plan::Plan;
@@ -45,7 +46,7 @@ pub struct WhyArgs {
     /// Case to explain [default: the one that the policy loses most clearly]
     ///
     /// In a benchmark, give the name of a case. In a study, give the level of another factor as FACTOR=LEVEL. Repeat
-    /// the option for several factors, or to add a tolerance of suite v2, as in tolerance=2%.
+    /// the option for several factors, or to add a setting of a benchmark, as in tolerance=2% or recovery=checkpoints.
     #[arg(long, value_name = "CASE")]
     case: Vec<String>,
     /// Policy to explain [default: a custom policy, or else the worst one]

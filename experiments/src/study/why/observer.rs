@@ -6,6 +6,7 @@ use std::ops::Range;
 use cell::{MachineId, Resources, TaskId};
 use fauxmaster::internal::Observer;
 use replay::internal::{Demand, PackedCell, Wait};
+use replay::records::AttemptRecord;
 use replay::{Report, SampledCell, Watch};
 use scheduler::{Plan, Policy, Snapshot};
 use traces::history::History;
@@ -23,9 +24,13 @@ pub(super) struct Observed {
     pub stuck: Option<Stuck>,
     /// A pending task of a packing counts as waiting for the first hour.
     pub waits: Vec<Wait>,
+    /// The attempts of all tasks in the order of their ends; `None` unless the explanation needs them.
+    pub attempts: Option<Vec<AttemptRecord>>,
     /// The metrics, under the names that they have in a replay.
     pub numbers: BTreeMap<String, f64>,
     pub window_us: Range<u64>,
+    /// The end of the warm-up.
+    pub warm_us: u64,
     /// The share of empty machines at each look, if the run says where tasks are.
     pub empty_shares: BTreeMap<u64, f64>,
     /// The capacity of each machine, by its name and the number of its copy.
@@ -164,6 +169,14 @@ impl Watch for Observed {
         self.waits.push(wait);
     }
 
+    fn wants_attempts_and_rentals(&self) -> bool {
+        self.attempts.is_some()
+    }
+
+    fn attempt_ended(&mut self, record: AttemptRecord) {
+        self.attempts.get_or_insert_default().push(record);
+    }
+
     fn next_look_us(&self) -> Option<u64> {
         self.looks_us.front().copied()
     }
@@ -181,6 +194,7 @@ impl Watch for Observed {
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "times below 2^53")]
     fn reported(&mut self, report: &Report) {
         self.window_us = (report.begin_s * 1e6).round() as u64..(report.end_s * 1e6).round() as u64;
+        self.warm_us = ((report.begin_s + report.warm_up_s) * 1e6).round() as u64;
     }
 }
 

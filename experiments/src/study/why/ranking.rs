@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use fauxmaster::measure::main_metrics;
 use fauxmaster::metrics::distinct;
 use replay::Scenario;
+use replay::metrics::METRICS;
 
 use super::WhyArgs;
 use crate::study::code::parameter_name;
@@ -18,8 +19,11 @@ use crate::study::store::{Record, key_of};
 pub(super) const MACHINES: &str = "machines";
 
 /// The metrics that get worse when more tasks wait.
-const OF_WAITING: [&str; 10] = [
+const OF_WAITING: [&str; 13] = [
     MACHINES,
+    "delay_share",
+    "delay_core_hours",
+    "delay_gpu_hours",
     "wait_s",
     "bounded_slowdown",
     "task_hours_waited",
@@ -35,12 +39,34 @@ pub(super) fn measures_waiting(metric: &str) -> bool {
     OF_WAITING.contains(&key_of(metric))
 }
 
+/// Returns the smallest difference in a metric that matters; 0 for a metric of the user's.
+pub(in crate::study) fn threshold_of(metric: &str) -> f64 {
+    METRICS.iter().find(|known| known.key == key_of(metric)).map_or(0.0, |known| known.negligible)
+}
+
+/// Whether a difference between two means is below a threshold, apart from rounding errors.
+pub(in crate::study) fn is_negligible(difference: f64, threshold: f64) -> bool {
+    difference <= threshold * (1.0 - 1e-9)
+}
+
 /// All policies in one case, by one metric.
 pub(in crate::study) struct Ranking<'p> {
     /// The parts of the case's name, such as `gpu` or `offered-load=0.9`.
     pub case: Vec<String>,
     pub metric: String,
     pub contenders: Vec<Contender<'p>>,
+}
+
+impl Ranking<'_> {
+    /// Takes back each loss by less than the metric's threshold, which no page could explain.
+    pub(in crate::study) fn forgive_negligible_losses(&mut self) {
+        let winners = self.contenders.iter().filter(|contender| contender.can_win);
+        let Some(best) = winners.map(|contender| contender.value).reduce(f64::min) else { return };
+        let threshold = threshold_of(&self.metric);
+        for contender in &mut self.contenders {
+            contender.has_lost &= !is_negligible(contender.value - best, threshold);
+        }
+    }
 }
 
 /// A policy in one case.
@@ -51,7 +77,7 @@ pub(in crate::study) struct Contender<'p> {
     pub can_win: bool,
     /// Whether a scorecard counts the case as lost.
     pub has_lost: bool,
-    /// Whether a benchmark has added a queue order or migration to the policy.
+    /// Whether a benchmark has added options or the optimizer to the policy.
     pub is_variant: bool,
     pub samples: Vec<Sample<'p>>,
 }

@@ -8,6 +8,7 @@ use fauxmaster::internal::Stage;
 use replay::internal::Wait;
 
 use super::choice::{Duel, Side};
+use super::evictions::{self, Losses};
 use super::observer::{Observed, Question};
 use super::ranking::MACHINES;
 use super::waiting::{Resource, Weight, divergence_us, shapes};
@@ -42,8 +43,10 @@ pub(super) struct Rerun {
     pub weight: Weight,
     /// The loser of a search on one machine fewer than it needs, if it needs far more than the winner.
     pub last_step: Option<LastStep>,
-    /// `None` unless more waits under the loser.
+    /// `None` unless more waits under the loser, or more work is lost.
     pub divergence_us: Option<u64>,
+    /// The lost work of both runs, if the metric depends on evictions.
+    pub losses: Option<Losses>,
     /// Whether the runs agree with the first round, and with the stored runs as far as these can be compared.
     pub is_reproduced: bool,
 }
@@ -80,9 +83,11 @@ pub(super) fn both(lab: &Lab<'_>, duel: &Duel<'_>) -> anyhow::Result<Rerun> {
     };
 
     let trial_count = lab.setup_of(&of_winner).trial_count();
-    let trials = (0..trial_count).rev().map(|trial| {
-        play(Round { loser: Observed::default(), winner: Observed::default(), trial })
-    });
+    let needs_attempts = evictions::affect(duel.metric);
+    let recording = || Observed { attempts: needs_attempts.then(Vec::new), ..Observed::default() };
+    let trials = (0..trial_count)
+        .rev()
+        .map(|trial| play(Round { loser: recording(), winner: recording(), trial }));
     let extra_count =
         |round: &Round| round.loser.waits.len().saturating_sub(round.winner.waits.len());
     let first = trials
@@ -92,8 +97,10 @@ pub(super) fn both(lab: &Lab<'_>, duel: &Duel<'_>) -> anyhow::Result<Rerun> {
         .context("the run has no trial")?;
 
     let weight = first.weight(duel);
-    let question = first.question(weight);
-    let divergence_us = question.map(|question| question.time_us);
+    let losses = Losses::of(&first, duel.metric);
+    let eviction_us = losses.as_ref().and_then(Losses::deciding_eviction_us);
+    let question = first.question(weight).filter(|_| eviction_us.is_none());
+    let divergence_us = eviction_us.or(question.map(|question| question.time_us));
     let looks_us: BTreeSet<u64> = first.even_times_us().chain(divergence_us).collect();
     let looking = |question| Observed {
         looks_us: looks_us.iter().copied().collect(),
@@ -141,6 +148,7 @@ pub(super) fn both(lab: &Lab<'_>, duel: &Duel<'_>) -> anyhow::Result<Rerun> {
         weight,
         last_step,
         divergence_us,
+        losses,
         is_reproduced,
     })
 }
@@ -186,6 +194,7 @@ impl Round {
                 .rev()
                 .filter(|resource| excess(resource) > 0.0)
                 .max_by(|a, b| excess(a).total_cmp(&excess(b))),
+            key if evictions::affect(key) => Some(evictions::resource_of(self, key)),
             "wait_s" | "bounded_slowdown" => return Weight::Jobs,
             key => Resource::ALL.into_iter().find(|resource| resource.waiting_key() == key),
         };

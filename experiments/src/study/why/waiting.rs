@@ -115,6 +115,12 @@ impl Weight {
     }
 }
 
+/// Formats a time on the trace's clock as the explorer does: `26:03:09`.
+pub(super) fn clock(time_us: u64) -> String {
+    let seconds = time_us / 1_000_000;
+    format!("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+}
+
 /// Formats a number with about three digits, and without zeros at the end.
 pub(super) fn short(value: f64) -> String {
     let decimals = [100.0, 10.0, 1.0, 0.01].into_iter().filter(|&limit| value < limit).count();

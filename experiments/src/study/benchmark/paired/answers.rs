@@ -6,13 +6,14 @@ use super::contest::{Contest, Field, Observation, Samples, Standing};
 use crate::study::benchmark::method::Question;
 use crate::study::benchmark::runs::Outcome;
 use crate::study::benchmark::{Benchmark, Case, Entrant};
+use crate::study::why::threshold_of;
 
-/// A column of `safety.csv`.
+/// A column of a table about safety or priorities.
 pub(in crate::study::benchmark) struct Measure {
     pub key: &'static str,
     pub(super) label: &'static str,
     pub(super) unit: Unit,
-    /// Whether less is better. Empty machines are neither good nor bad by themselves.
+    /// Whether the lowest value wins. Empty machines are neither good nor bad by themselves.
     pub(super) is_harm: bool,
 }
 
@@ -61,6 +62,11 @@ impl<'b> Answers<'b> {
                         answers.add(benchmark, measure.key, outcomes.iter().collect());
                     }
                 }
+                Question::Priorities => {
+                    for outcomes in outcomes.chunk_by(|a, b| a.part.recovery == b.part.recovery) {
+                        answers.add_priorities(benchmark, outcomes);
+                    }
+                }
                 Question::SafeCapacity => {
                     let mut chosen = Vec::new();
                     for entrant in &benchmark.entrants {
@@ -68,7 +74,7 @@ impl<'b> Answers<'b> {
                             .iter()
                             .filter(|outcome| outcome.entrant.name == entrant.name)
                             .collect();
-                        chosen.extend(choose(&own, &case.role.factors));
+                        chosen.extend(choose(&own, &case.role.factors, benchmark.has_thresholds()));
                     }
                     answers.add(benchmark, MACHINES, chosen.clone());
                     answers.chosen.extend(chosen);
@@ -78,10 +84,11 @@ impl<'b> Answers<'b> {
 
         // The means at all tolerances cover the same cases. A user's policy removes no case from the means of its rivals.
         for contests in answers.contests.chunk_by_mut(|a, b| std::ptr::eq(a.case, b.case)) {
-            let mut standings = contests.iter().flat_map(|contest| &contest.field.0);
+            let mut standings = contests.iter().flat_map(|contest| &contest.field.standings);
             let is_censored = standings.any(|standing| {
                 standing.center.is_censored
                     && !benchmark.highlighted.contains(&standing.entrant.name)
+                    && benchmark.plain_version_of(standing.entrant).is_none()
             });
             for contest in contests.iter_mut().filter(|contest| contest.measure == MACHINES) {
                 contest.is_left_out = contest.field.best().is_none()
@@ -92,7 +99,7 @@ impl<'b> Answers<'b> {
     }
 
     /// Adds the contest of the seeds in which all entrants have the measure. A seed without failures has no recovery.
-    fn add(
+    pub(super) fn add(
         &mut self,
         benchmark: &'b Benchmark,
         measure: &'static str,
@@ -116,7 +123,11 @@ impl<'b> Answers<'b> {
             measure,
             tolerance: if measure == MACHINES { part.tolerance } else { "" },
             bounds: Samples::exact(bounds.filter(|_| case.role.question == Question::Capacity)),
-            field: Field(standings),
+            recovery: part.recovery,
+            field: Field {
+                standings,
+                threshold: benchmark.has_thresholds().then(|| threshold_of(measure)),
+            },
             is_left_out: false,
         });
     }
@@ -172,7 +183,14 @@ pub(super) fn observe(outcome: &Outcome<'_>, measure: &str) -> Option<Observatio
 /// Returns one entrant's runs on the reported seeds, at the factor that is best on the tuning seeds.
 ///
 /// The best factor has the fewest unsafe results, and then the fewest machines. Among equals, the largest is the safest.
-fn choose<'b>(outcomes: &[&'b Outcome<'b>], factors: &[f64]) -> Vec<&'b Outcome<'b>> {
+///
+/// Below some factor, another resource decides the number of machines, and only chance tells the factors apart. So if
+/// `prefers_inner`, a factor at an end of the range has to save more than one machine per seed.
+fn choose<'b>(
+    outcomes: &[&'b Outcome<'b>],
+    factors: &[f64],
+    prefers_inner: bool,
+) -> Vec<&'b Outcome<'b>> {
     let with_factor = |factor: f64| {
         outcomes.iter().copied().filter(move |outcome| outcome.part.factor == Some(factor))
     };
@@ -183,7 +201,13 @@ fn choose<'b>(outcomes: &[&'b Outcome<'b>], factors: &[f64]) -> Vec<&'b Outcome<
         with_factor(factor).filter(|outcome| outcome.part.is_for_tuning()).map(safe_machines)
     };
     let unsafe_count = |factor| tuning(factor).filter(Option::is_none).count();
-    let machines = |factor| tuning(factor).flatten().sum::<f64>();
+    let machines = |factor| {
+        let is_at_end = [factors.first(), factors.last()].contains(&Some(&factor));
+        // The half breaks the tie of exactly one machine per seed.
+        let handicap =
+            if prefers_inner && is_at_end { tuning(factor).count() as f64 + 0.5 } else { 0.0 };
+        tuning(factor).flatten().sum::<f64>() + handicap
+    };
 
     let best = factors.iter().rev().copied().min_by(|&a, &b| {
         unsafe_count(a).cmp(&unsafe_count(b)).then(machines(a).total_cmp(&machines(b)))

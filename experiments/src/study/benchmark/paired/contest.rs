@@ -2,10 +2,14 @@
 //!
 //! A censored value is only a lower bound, so it is in no mean and no confidence interval.
 
+use std::collections::BTreeMap;
+
+use crate::study::benchmark::method::Recovery;
 use crate::study::benchmark::scorecard::mean;
 use crate::study::benchmark::{Case, Entrant};
 use crate::study::file::Error;
 use crate::study::results::Sample;
+use crate::study::why::is_negligible;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Observation {
@@ -27,8 +31,10 @@ pub(super) struct Samples(pub Vec<Observation>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Win,
-    /// The difference is not significant.
+    /// The difference is below the metric's threshold or, in a method without thresholds, not significant.
     Tie,
+    /// The difference is above the threshold, but not significant.
+    Undecided,
     Loss,
 }
 
@@ -37,6 +43,7 @@ impl Verdict {
         match self {
             Self::Win => "win",
             Self::Tie => "tie",
+            Self::Undecided => "undecided",
             Self::Loss => "loss",
         }
     }
@@ -103,11 +110,16 @@ impl Samples {
 
     /// Returns the differences from other samples, seed by seed, in multiples of `unit`.
     pub(super) fn minus(&self, other: &Self, unit: f64) -> Self {
-        let difference = |(own, other): (&Observation, &Observation)| Observation {
-            value: (own.value - other.value) / unit,
+        self.paired_with(other, |own, other| (own - other) / unit)
+    }
+
+    /// Combines each value with that of other samples for the same seed.
+    pub(super) fn paired_with(&self, other: &Self, combine: impl Fn(f64, f64) -> f64) -> Self {
+        let combined = |(own, other): (&Observation, &Observation)| Observation {
+            value: combine(own.value, other.value),
             is_censored: own.is_censored || other.is_censored,
         };
-        Self(self.0.iter().zip(&other.0).map(difference).collect())
+        Self(self.0.iter().zip(&other.0).map(combined).collect())
     }
 
     /// Counts the samples in which the value is certainly higher than the other one.
@@ -147,11 +159,32 @@ pub(super) struct Standing<'b> {
     pub is_summary: bool,
     /// In a summary of several cases, the means of their first and third quartiles, unless one is censored.
     pub quartiles: Option<Interval>,
+    /// In a summary, the values of which `center` is the mean.
+    pub terms: Vec<Term>,
+    /// Whether the others are compared with this entrant if it is the best.
+    pub can_win: bool,
+    /// Whether the entrant loses whatever its value, because it does not honour priorities.
+    pub is_barred: bool,
+}
+
+/// The value of one trace in a summary or, if the summary has only one trace, that of one case.
+pub(super) struct Term {
+    pub name: String,
+    pub value: Observation,
 }
 
 impl<'b> Standing<'b> {
     pub(super) fn in_case(entrant: &'b Entrant, samples: Samples) -> Self {
-        Self { entrant, center: samples.center(), samples, is_summary: false, quartiles: None }
+        Self {
+            entrant,
+            center: samples.center(),
+            samples,
+            is_summary: false,
+            quartiles: None,
+            terms: Vec::new(),
+            can_win: entrant.is_score,
+            is_barred: false,
+        }
     }
 
     /// Summarizes several contests by the mean of their medians, so that no single sample decides the summary.
@@ -167,38 +200,57 @@ impl<'b> Standing<'b> {
             mean_over_traces(contests, |contest| samples_of(contest)?.0.get(seed).copied())
         };
         let low = quartile(1)?.value;
+        let counted = contests.iter().filter(|contest| !contest.is_left_out);
+        let in_cases = || counted.clone().filter_map(|contest| contest.field.standing_of(entrant));
         Some(Self {
             entrant,
             samples: Samples((0..).map_while(of_seed).collect()),
             center: quartile(2)?,
             is_summary: true,
             quartiles: quartile(3)?.exact().map(|high| Interval { low, high }),
+            terms: terms(contests, |contest| Some(samples_of(contest)?.median())),
+            can_win: in_cases().all(|standing| standing.can_win),
+            is_barred: in_cases().any(|standing| standing.is_barred),
         })
     }
 }
 
 /// All entrants in one measure.
-pub(super) struct Field<'b>(pub Vec<Standing<'b>>);
+pub(super) struct Field<'b> {
+    pub standings: Vec<Standing<'b>>,
+    /// The smallest difference that counts; `None` in a method without thresholds.
+    pub threshold: Option<f64>,
+}
 
 impl Field<'_> {
+    pub(super) fn named(&self, name: &str) -> Option<&Standing<'_>> {
+        self.standings.iter().find(|standing| standing.entrant.name == name)
+    }
+
     pub(super) fn standing_of(&self, entrant: &Entrant) -> Option<&Standing<'_>> {
-        self.0.iter().find(|standing| standing.entrant.name == entrant.name)
+        self.named(&entrant.name)
     }
 
     pub(super) fn samples_of(&self, entrant: &Entrant) -> Option<&Samples> {
         self.standing_of(entrant).map(|standing| &standing.samples)
     }
 
-    fn scores_except(&self, policy: Option<&str>) -> impl Iterator<Item = &Standing<'_>> {
-        self.0.iter().filter(move |standing| {
-            standing.entrant.is_score && Some(&*standing.entrant.policy) != policy
-        })
+    /// Iterates over the entrants that can win, apart from one. A variant that cannot win is no rival of its own policy.
+    fn rivals_of(&self, own: Option<&Entrant>) -> impl Iterator<Item = &Standing<'_>> {
+        let own = own.and_then(|entrant| self.standing_of(entrant));
+        let is_rival = move |other: &Entrant| {
+            own.is_none_or(|own| {
+                other.name != own.entrant.name
+                    && (own.can_win || own.is_barred || other.policy != own.entrant.policy)
+            })
+        };
+        self.standings.iter().filter(move |other| other.can_win && is_rival(other.entrant))
     }
 
-    /// Returns the score with the lowest center, apart from that of a policy. A score with a censored sample is never the best.
-    pub(super) fn best_except(&self, policy: Option<&str>) -> Option<&Standing<'_>> {
+    /// Returns the rival with the lowest center. An entrant with a censored sample is never the best.
+    pub(super) fn best_except(&self, own: Option<&Entrant>) -> Option<&Standing<'_>> {
         let uncensored =
-            self.scores_except(policy).filter(|standing| standing.samples.censored_count() == 0);
+            self.rivals_of(own).filter(|standing| standing.samples.censored_count() == 0);
         uncensored.min_by(|a, b| a.center.value.total_cmp(&b.center.value))
     }
 
@@ -206,17 +258,47 @@ impl Field<'_> {
         self.best_except(None).map(|standing| &standing.samples)
     }
 
-    /// An entrant loses if it is behind the best score, and wins if it is ahead of all other scores.
+    pub(super) fn compare(&self, own: &Standing<'_>, other: &Standing<'_>) -> Verdict {
+        let verdict = own.samples.against(&other.samples);
+        let Some(threshold) = self.threshold else { return verdict };
+        let difference =
+            own.center.exact().zip(other.center.exact()).map(|(own, other)| own - other);
+        if difference.is_some_and(|difference| is_negligible(difference.abs(), threshold)) {
+            Verdict::Tie
+        } else if verdict == Verdict::Tie {
+            Verdict::Undecided
+        } else {
+            verdict
+        }
+    }
+
+    /// An entrant loses if it is behind the best, and wins if it is ahead of all its rivals.
     pub(super) fn verdict(&self, entrant: &Entrant) -> Option<Verdict> {
-        let own = self.samples_of(entrant)?;
-        let mut rivals = self.scores_except(Some(&entrant.policy)).peekable();
-        Some(if self.best().is_some_and(|best| own.is_behind(best)) {
+        let own = self.standing_of(entrant)?;
+        let against_best = self.best_except(None).map(|best| self.compare(own, best));
+        let against_rivals: Vec<Verdict> =
+            self.rivals_of(Some(entrant)).map(|rival| self.compare(own, rival)).collect();
+        Some(if own.is_barred || against_best == Some(Verdict::Loss) {
             Verdict::Loss
-        } else if rivals.peek().is_some() && rivals.all(|rival| rival.samples.is_behind(own)) {
+        } else if !against_rivals.is_empty()
+            && against_rivals.iter().all(|&verdict| verdict == Verdict::Win)
+        {
             Verdict::Win
         } else {
-            Verdict::Tie
+            let best_rival = self.best_except(Some(entrant));
+            let is_open =
+                best_rival.is_some_and(|rival| self.compare(own, rival) == Verdict::Undecided);
+            if is_open { Verdict::Undecided } else { Verdict::Tie }
         })
+    }
+
+    /// Returns the term that makes most of a mean: more than half, or of two terms more than three quarters.
+    pub(super) fn dominant_term<'s>(&self, standing: &'s Standing<'_>) -> Option<&'s Term> {
+        let threshold = self.threshold?;
+        let mean = standing.center.exact().filter(|&mean| !is_negligible(mean.abs(), threshold))?;
+        let count = standing.terms.len() as f64;
+        let share_min = (1.5 / count).max(0.5);
+        standing.terms.iter().find(|term| term.value.value / (count * mean) > share_min)
     }
 }
 
@@ -227,6 +309,8 @@ pub(super) struct Contest<'b> {
     pub measure: &'static str,
     /// The tolerance of a search; empty for a measure of safety.
     pub tolerance: &'b str,
+    /// `None` unless the case is about priorities.
+    pub recovery: Option<Recovery>,
     /// The lower bounds in a case about capacity; empty in other cases.
     pub bounds: Samples,
     pub field: Field<'b>,
@@ -242,20 +326,49 @@ impl Contest<'_> {
     }
 }
 
+/// Groups a value of some contests by a name.
+fn grouped<'c, Name: Ord>(
+    contests: &[&'c Contest<'c>],
+    name_of: impl Fn(&'c Case) -> Name,
+    value_of: impl Fn(&Contest<'_>) -> Option<Observation>,
+) -> BTreeMap<Name, Observation> {
+    let mut groups = BTreeMap::<Name, Samples>::new();
+    for contest in contests.iter().filter(|contest| !contest.is_left_out) {
+        groups.entry(name_of(contest.case)).or_default().0.extend(value_of(contest));
+    }
+    let with_mean = |(name, cases): (Name, Samples)| {
+        Some((
+            name,
+            Observation { value: mean(cases.values())?, is_censored: cases.censored_count() > 0 },
+        ))
+    };
+    groups.into_iter().filter_map(with_mean).collect()
+}
+
 /// Averages a value over contests. Each trace has the same weight, however many cases it has, and all synthetic cases
 /// together have the weight of one trace. A censored result serves only the sign test, and is never shown.
-fn mean_over_traces(
+pub(super) fn mean_over_traces(
     contests: &[&Contest<'_>],
     value_of: impl Fn(&Contest<'_>) -> Option<Observation>,
 ) -> Option<Observation> {
-    let mut by_source = std::collections::BTreeMap::<_, Samples>::new();
-    for contest in contests.iter().filter(|contest| !contest.is_left_out) {
-        by_source.entry(&contest.case.role.source).or_default().0.extend(value_of(contest));
-    }
+    let by_source = grouped(contests, |case| &case.role.source, value_of);
     Some(Observation {
-        value: mean(by_source.values().filter_map(|cases| mean(cases.values())))?,
-        is_censored: by_source.values().any(|cases| cases.censored_count() > 0),
+        value: mean(by_source.values().map(|source| source.value))?,
+        is_censored: by_source.values().any(|source| source.is_censored),
     })
+}
+
+/// Returns the terms of that mean.
+fn terms(
+    contests: &[&Contest<'_>],
+    value_of: impl Fn(&Contest<'_>) -> Option<Observation>,
+) -> Vec<Term> {
+    let mut terms =
+        grouped(contests, |case| case.role.source.as_deref().unwrap_or("synthetic"), &value_of);
+    if terms.len() == 1 {
+        terms = grouped(contests, |case| &*case.name, &value_of);
+    }
+    terms.into_iter().map(|(name, value)| Term { name: name.to_owned(), value }).collect()
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use super::contest::{Contest, Samples, Standing};
 use super::summary::{Summary, trace_count};
 use crate::output::Output;
 use crate::study::benchmark::Benchmark;
-use crate::study::benchmark::method::Question;
+use crate::study::benchmark::method::{Question, Recovery};
 use crate::study::benchmark::runs::Outcome;
 use crate::study::benchmark::tables::{
     HARM_COLUMNS, SEARCH_COLUMNS, csv, flag, kind, search_values,
@@ -83,8 +83,8 @@ pub(super) fn of_cases(answers: &Answers<'_>) -> Output {
     for contest @ Contest { case, field, .. } in
         answers.contests.iter().filter(|contest| contest.measure == MACHINES)
     {
-        for Standing { entrant, samples, .. } in &field.0 {
-            let rival = field.best_except(Some(&entrant.policy));
+        for Standing { entrant, samples, .. } in &field.standings {
+            let rival = field.best_except(Some(entrant));
             let texts = [
                 &*case.name,
                 &entrant.name,
@@ -112,14 +112,15 @@ pub(super) fn of_cases(answers: &Answers<'_>) -> Output {
 }
 
 /// Makes `pairs.csv`, which compares each entrant with each other one in every measure.
-pub(super) fn of_pairs(answers: &Answers<'_>) -> Output {
+pub(super) fn of_pairs(benchmark: &Benchmark, answers: &Answers<'_>) -> Output {
     let mut rows = Vec::new();
-    for Contest { case, measure, tolerance, field, .. } in &answers.contests {
+    for Contest { case, measure, tolerance, recovery, field, .. } in &answers.contests {
         let is_ranked = SAFETY_MEASURES.iter().all(|known| known.key != *measure || known.is_harm);
-        for own in &field.0 {
-            for rival in field.0.iter().filter(|rival| rival.entrant.name != own.entrant.name) {
-                let verdict =
-                    if is_ranked { own.samples.against(&rival.samples).name() } else { "" };
+        for own in &field.standings {
+            for rival in
+                field.standings.iter().filter(|rival| rival.entrant.name != own.entrant.name)
+            {
+                let verdict = if is_ranked { field.compare(own, rival).name() } else { "" };
                 let texts = [
                     &*case.name,
                     tolerance,
@@ -131,21 +132,24 @@ pub(super) fn of_pairs(answers: &Answers<'_>) -> Output {
                 let mut numbers = estimate(Some(&own.samples.minus(&rival.samples, 1.0)));
                 let counts = [own.samples.0.len(), own.samples.higher_count(&rival.samples)];
                 numbers.extend(counts.map(|count| Some(count as f64)));
-                rows.push((fields(texts), numbers));
+                let recovery =
+                    benchmark.has_thresholds().then(|| recovery.map_or("", Recovery::name));
+                rows.push((fields(texts.into_iter().chain(recovery)), numbers));
             }
         }
     }
-    csv(
-        "pairs.csv",
-        "case,tolerance,measure,policy,rival,verdict,difference,low,high,samples,samples_higher",
-        rows.into_iter(),
-    )
+    let recovery = if benchmark.has_thresholds() { "recovery," } else { "" };
+    let head = format!(
+        "case,tolerance,measure,policy,rival,verdict,{recovery}difference,low,high,samples,samples_higher"
+    );
+    csv("pairs.csv", &head, rows.into_iter())
 }
 
 pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Output {
     let mut rows = Vec::new();
     for ranking in &summary.rankings {
-        for entrant in &benchmark.entrants {
+        for entrant in benchmark.entrants.iter().filter(|entrant| ranking.ranks(benchmark, entrant))
+        {
             let Some(tally) = ranking.tally(entrant) else { continue };
             let texts = [
                 &*entrant.name,
@@ -179,7 +183,7 @@ pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Output
 
 pub(super) fn of_safety_summary(summary: &Summary<'_>) -> Output {
     let rows = summary.harms.iter().flat_map(|harm| {
-        harm.field.0.iter().map(|standing| {
+        harm.field.standings.iter().map(|standing| {
             (
                 fields([&*standing.entrant.name, harm.setting, harm.measure.key]),
                 with_quartiles(Some(standing)),

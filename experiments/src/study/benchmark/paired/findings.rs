@@ -4,6 +4,7 @@ use fauxmaster::metrics::distinct;
 
 use super::answers::{Answers, MACHINES};
 use super::contest::Contest;
+use super::priorities;
 use super::summary::trace_count;
 use crate::chart::table::oracles_are;
 use crate::number::counted;
@@ -33,7 +34,7 @@ pub(super) fn failed_controls(answers: &Answers<'_>) -> Vec<String> {
         let best = field.best().map_or(0.0, |best| best.center().value);
         case.is_control
             && field
-                .0
+                .standings
                 .iter()
                 .any(|standing| standing.samples.mean().is_none_or(|mean| exceeds_tie(mean, best)))
     };
@@ -41,7 +42,7 @@ pub(super) fn failed_controls(answers: &Answers<'_>) -> Vec<String> {
 }
 
 /// Makes a sentence that ends in a list, unless the list is empty.
-fn listing(beginning: &str, items: impl Iterator<Item = String>) -> Option<String> {
+pub(super) fn listing(beginning: &str, items: impl Iterator<Item = String>) -> Option<String> {
     let items = distinct(items);
     (!items.is_empty()).then(|| format!("{beginning}: {}.", items.join(", ")))
 }
@@ -62,7 +63,8 @@ pub(super) fn caveats(
     let searches = || answers.contests.iter().filter(|contest| contest.measure == MACHINES);
     let left_out = searches().filter(|contest| contest.is_left_out);
     let censored = searches().flat_map(|contest| {
-        let standings = contest.field.0.iter().filter(|standing| standing.center.is_censored);
+        let standings =
+            contest.field.standings.iter().filter(|standing| standing.center.is_censored);
         standings.map(|standing| format!("{} in {}", standing.entrant.name, contest.case.name))
     });
     let waiting = benchmark.entrants.iter().flat_map(|entrant| {
@@ -70,7 +72,11 @@ pub(super) fn caveats(
         cases.into_iter().map(|case| format!("{} in {}", entrant.name, case.name))
     });
     let oracles = entrants_warned_of(outcomes, " is an oracle");
-    let whole_schedulers = benchmark.entrants.iter().filter(|entrant| !entrant.is_score);
+    let whole_schedulers = benchmark.entrants.iter().filter(|entrant| {
+        let has_capacity = searches().any(|contest| contest.field.standing_of(entrant).is_some());
+        let is_in_means = has_capacity && benchmark.plain_version_of(entrant).is_none();
+        !entrant.is_score && (is_in_means || !benchmark.has_thresholds())
+    });
     let sentences = [
         listing(
             "LEFT OUT, because runs are missing",
@@ -96,6 +102,7 @@ pub(super) fn caveats(
             "These schedulers change more than placement, so their means cover only the replays",
             whole_schedulers.map(|entrant| entrant.name.clone()),
         ),
+        factors_at_edge(answers).filter(|_| benchmark.has_thresholds()),
         (!oracles.is_empty()).then(|| oracles_are(&oracles.join(", "))),
         (benchmark.seed_count < 2).then(|| {
             "One sample is too few for a confidence interval, so no policy wins or loses."
@@ -105,18 +112,23 @@ pub(super) fn caveats(
     sentences.into_iter().flatten().collect()
 }
 
+fn factors_at_edge(answers: &Answers<'_>) -> Option<String> {
+    let at_edge = answers.chosen.iter().filter(|outcome| {
+        let factors = &outcome.case.role.factors;
+        [factors.first(), factors.last()].contains(&outcome.part.factor.as_ref())
+    });
+    listing(
+        "The tuned request factor is at an end of the tested range, so a wider range may help",
+        at_edge.map(|outcome| format!("{} in {}", outcome.entrant.name, outcome.case.name)),
+    )
+}
+
 /// Returns the other findings.
 pub(super) fn details(
     benchmark: &Benchmark,
     outcomes: &[Outcome<'_>],
     answers: &Answers<'_>,
 ) -> Vec<String> {
-    let name =
-        |outcome: &&Outcome<'_>| format!("{} in {}", outcome.entrant.name, outcome.case.name);
-    let at_edge = answers.chosen.iter().filter(|outcome| {
-        let factors = &outcome.case.role.factors;
-        [factors.first(), factors.last()].contains(&outcome.part.factor.as_ref())
-    });
     let unsampled = benchmark.cases.iter().filter(|case| !case.is_sampled);
     let failed = failed_controls(answers);
     let passed = answers
@@ -129,10 +141,8 @@ pub(super) fn details(
     });
 
     let sentences = [
-        listing(
-            "The tuned request factor is at an end of the tested range, so a wider range may help",
-            at_edge.map(name),
-        ),
+        factors_at_edge(answers).filter(|_| !benchmark.has_thresholds()),
+        priorities::report::behind_random(benchmark, answers),
         listing(
             "These policies have no built-in rule to spread services, so spreading costs them nothing",
             entrants_warned_of(outcomes, "has no term for spreading").into_iter(),

@@ -1,12 +1,15 @@
 //! The report of a suite with `statistics: paired`. It answers each question by itself, and merges none of them.
 //!
 //! - `contest`: the statistics. `answers`: the contests of each case. `summary`: their means over traces, and the figure.
+//! - `priorities`: the fourth question. `by_trace`: the terms of each mean.
 //! - `tables` and `findings`: what people read. `csv`: what programs read.
 
 mod answers;
+mod by_trace;
 mod contest;
 mod csv;
 mod findings;
+mod priorities;
 mod summary;
 mod tables;
 
@@ -16,10 +19,12 @@ use serde_json::json;
 use self::answers::Answers;
 pub(super) use self::answers::SAFETY_MEASURES;
 use self::contest::{Contest, Standing, Verdict};
+pub(super) use self::priorities::kept_metrics as priority_metrics;
 use self::summary::Summary;
-use super::method::{Method, Question};
+use super::method::{Method, Question, Recovery};
 use super::runs::Outcome;
 use super::{Benchmark, brief, runs};
+use crate::chart::Chart;
 use crate::chart::table::Table;
 use crate::output::Output;
 use crate::study::plan::Planned;
@@ -27,8 +32,20 @@ use crate::study::report::Files;
 use crate::study::results::Records;
 use crate::study::why::Ranking;
 
-const LEGEND: &str = "Capacity is how many more machines a policy needs than the best. \
-    ★: best. ≈: not significantly different from the best.\n";
+fn legend(benchmark: &Benchmark, summary: &Summary<'_>) -> String {
+    let marks = tables::about_marks(benchmark);
+    let about_capacity = "Capacity is how many more machines a policy needs than the best.";
+    if !benchmark.has_thresholds() {
+        return format!("{about_capacity} ★: best. {marks}\n");
+    }
+    let lines = [
+        (!summary.rankings.is_empty()).then(|| about_capacity.to_owned()),
+        (!summary.priorities.is_empty()).then(|| priorities::report::ABOUT_DELAY.to_owned()),
+        (!summary.priorities.is_empty()).then(|| priorities::report::ABOUT_OVERVIEW.to_owned()),
+        Some(format!("★: best. {marks}")),
+    ];
+    lines.into_iter().flatten().map(|line| line + "\n").collect()
+}
 
 /// A table on the page.
 #[derive(Serialize)]
@@ -39,6 +56,10 @@ struct Exhibit {
     name: String,
     heading: String,
     about: String,
+    /// The CSV file with the numbers of a summary.
+    data: &'static str,
+    /// Whether the page folds the table away.
+    is_detail: bool,
     table: Table,
 }
 
@@ -48,6 +69,8 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
         name,
         heading,
         about: String::new(),
+        data: "",
+        is_detail: false,
         table,
     };
     let of_searches = |question| {
@@ -57,7 +80,7 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
                     format!("capacity-{}", ranking.tolerance.trim_end_matches('%')),
                     format!("Capacity at a tolerance of {}", ranking.tolerance),
                 ),
-                Question::Safety | Question::SafeCapacity => {
+                Question::Safety | Question::SafeCapacity | Question::Priorities => {
                     (question.name().to_owned(), "Safe capacity of each policy".to_owned())
                 }
             };
@@ -74,66 +97,123 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
                     String::new(),
                     tables::of_machines(benchmark, ranking, answers),
                 ),
+                exhibit(
+                    Some(question),
+                    format!("{name}-variants"),
+                    format!(
+                        "Optimizer, migration and other options at a tolerance of {}",
+                        ranking.tolerance
+                    ),
+                    tables::of_variants(benchmark, ranking),
+                ),
             ]
         })
     };
 
     let mut all: Vec<Exhibit> = of_searches(Question::Capacity).collect();
-    all.extend(benchmark.cases.iter().map(|case| Exhibit {
-        question: Some(Question::Safety),
-        name: format!("safety-{}", case.name),
-        heading: format!("Safety in {}", case.name),
-        about: case.about.clone(),
-        table: tables::of_safety(benchmark, case, answers),
-    }));
+    for case in &benchmark.cases {
+        let name = format!("safety-{}", case.name);
+        let heading = format!("Safety in {}", case.name);
+        let table = tables::of_safety(benchmark, case, answers);
+        all.push(Exhibit {
+            about: case.about.clone(),
+            ..exhibit(Some(Question::Safety), name, heading, table)
+        });
+    }
     all.extend(of_searches(Question::SafeCapacity));
-    all.push(exhibit(
-        None,
+    for case in &benchmark.cases {
+        for recovery in Recovery::ALL {
+            let cases = answers.of_priorities(recovery);
+            let Some(contests) = cases.iter().find(|contests| contests[0].case.name == case.name)
+            else {
+                continue;
+            };
+            let name = format!("priorities-{}-{}", case.name, recovery.name());
+            let heading = format!("{} with {}", case.name, recovery.name());
+            let about =
+                if recovery == Recovery::Restarts { case.about.clone() } else { String::new() };
+            let table = priorities::report::of_case(benchmark, contests);
+            all.push(Exhibit {
+                about,
+                ..exhibit(Some(Question::Priorities), name, heading, table)
+            });
+        }
+    }
+
+    let summarizing = |name: String, heading: String, data, table| Exhibit {
+        data,
+        ..exhibit(None, name, heading, table)
+    };
+    all.push(summarizing(
         "scorecard".to_owned(),
         "Summary".to_owned(),
+        "summary.csv",
         tables::of_summary(benchmark, summary, answers),
+    ));
+    all.push(summarizing(
+        "priorities".to_owned(),
+        "Priorities summary".to_owned(),
+        "priorities.csv",
+        priorities::report::of_overviews(benchmark, &summary.priorities),
     ));
     for (number, harms) in (1..).zip(summary.harms.chunk_by(|a, b| a.setting == b.setting)) {
         let heading = match harms[0].setting {
             "" => "Safety summary".to_owned(),
             setting => format!("Safety summary: {setting}"),
         };
-        all.push(exhibit(
-            None,
+        all.push(summarizing(
             format!("setting-{number}"),
             heading,
+            "safety-summary.csv",
             tables::of_setting(benchmark, harms, answers),
         ));
+    }
+    for (number, headline) in
+        (1..).zip(by_trace::headlines(summary)).filter(|_| benchmark.has_thresholds())
+    {
+        let heading = format!("By trace: {}", headline.name);
+        let table = headline.table(benchmark);
+        all.push(Exhibit {
+            is_detail: true,
+            ..summarizing(format!("by-trace-{number}"), heading, "by-trace.csv", table)
+        });
     }
     all.retain(|exhibit| !exhibit.table.rows.is_empty());
     all
 }
 
-/// Returns a ranking for each tolerance of a case, or for each of its measures of harm.
+/// Returns a ranking for each tolerance of a case, or for each of its measures of harm or delay.
 pub(super) fn rankings<'b>(benchmark: &Benchmark, outcomes: &[Outcome<'b>]) -> Vec<Ranking<'b>> {
     let answers = Answers::of(benchmark, outcomes);
-    let ranking = |Contest { case, measure, tolerance, field, .. }: &Contest<'_>| {
+    let ranking = |contest: &Contest<'_>| {
+        let Contest { case, measure, tolerance, recovery, field, .. } = contest;
         let counts = |outcome: &&Outcome<'_>| match case.role.question {
             _ if outcome.case.name != case.name => false,
             Question::Capacity => outcome.part.tolerance == *tolerance,
             Question::Safety => true,
+            Question::Priorities => outcome.part.recovery == *recovery,
             Question::SafeCapacity => {
                 answers.chosen.iter().any(|&chosen| std::ptr::eq(chosen, *outcome))
             }
         };
         let counted: Vec<&Outcome<'b>> = outcomes.iter().filter(counts).collect();
-        let contender = |Standing { entrant, center, samples, .. }: &Standing<'_>| {
-            let has_lost = field.verdict(entrant) == Some(Verdict::Loss);
+        let contender = |standing: &Standing<'_>| {
+            let Standing { entrant, center, samples, .. } = standing;
+            let has_lost = match recovery {
+                Some(recovery) => answers.loses_priorities_by(contest, *recovery, standing),
+                None => field.verdict(entrant) == Some(Verdict::Loss),
+            };
             let mut contender = runs::contender(entrant, &counted, center.value, has_lost);
-            contender.can_win &= samples.censored_count() == 0;
+            contender.can_win = standing.can_win && samples.censored_count() == 0;
             contender
         };
         let variant =
             (benchmark.tolerances(case).len() > 1).then(|| format!("tolerance={tolerance}"));
+        let recovery = recovery.map(|recovery| format!("recovery={}", recovery.name()));
         Ranking {
-            case: [case.name.clone()].into_iter().chain(variant).collect(),
+            case: [case.name.clone()].into_iter().chain(variant).chain(recovery).collect(),
             metric: (*measure).to_owned(),
-            contenders: field.0.iter().map(contender).collect(),
+            contenders: field.standings.iter().map(contender).collect(),
         }
     };
     let has_winner = |contest: &&Contest<'_>| {
@@ -154,7 +234,11 @@ pub(super) fn add_files(
     let summary = Summary::of(benchmark, method, &answers);
     let exhibits = exhibits(benchmark, &answers, &summary);
     let scope = findings::scope(benchmark, &answers);
-    let caveats = findings::caveats(benchmark, &outcomes, &answers);
+    let headlines = by_trace::headlines(&summary);
+    let mut caveats = findings::caveats(benchmark, &outcomes, &answers);
+    let trade_off_caveats = caveats.clone();
+    caveats.extend(priorities::report::caveats(benchmark, &answers));
+    caveats.extend(by_trace::caveat(&headlines));
     let findings = [caveats.clone(), findings::details(benchmark, &outcomes, &answers)].concat();
     let deciding_tasks = runs::deciding_tasks(&outcomes);
 
@@ -163,11 +247,16 @@ pub(super) fn add_files(
     files.outputs.extend(csv::of_runs(&outcomes, &answers));
     files.outputs.extend([
         csv::of_cases(&answers),
-        csv::of_pairs(&answers),
+        csv::of_pairs(benchmark, &answers),
         csv::of_safety_summary(&summary),
         csv::of_summary(benchmark, &summary),
         Output::fixed("suite.yaml".to_owned(), benchmark.text.clone().into_bytes()),
     ]);
+    if benchmark.has_thresholds() {
+        files
+            .outputs
+            .extend([priorities::report::of_runs(&outcomes), by_trace::of_terms(&headlines)]);
+    }
     // A table or a figure in a paper has to carry its caveats.
     let qualified_scope = [std::slice::from_ref(&scope), &caveats].concat().join(" ");
     for Exhibit { name, table, .. } in &exhibits {
@@ -176,37 +265,49 @@ pub(super) fn add_files(
                 .latex(name),
         );
     }
-    let figure = summary
-        .trade_off(&qualified_scope)
-        .map(|chart| chart.files("trade-off"))
-        .unwrap_or_default();
+    let trade_off_scope = [std::slice::from_ref(&scope), &trade_off_caveats].concat().join(" ");
+    let files_of =
+        |chart: Option<Chart>, name| chart.map(|chart| chart.files(name)).unwrap_or_default();
+    let figure = files_of(summary.trade_off(&trade_off_scope), "trade-off");
+    let priorities_figure =
+        files_of(priorities::report::figure(benchmark, &answers, &scope), "delay");
 
+    let legend = legend(benchmark, &summary);
     if benchmark.printing.is_brief {
         files.text = brief::text(
             benchmark,
             &scope,
-            LEGEND,
-            &tables::of_summary(benchmark, &summary, &answers),
+            &legend,
+            &[
+                tables::of_summary(benchmark, &summary, &answers),
+                priorities::report::of_overviews(benchmark, &summary.priorities),
+            ],
             caveats.into_iter(),
         );
     } else {
         let line = |text: &String| format!("{}\n", text.replace(char::is_control, " "));
-        files.text = format!("{}{LEGEND}\n", line(&scope));
+        files.text = format!("{}{legend}\n", line(&scope));
         for Exhibit { heading, table, .. } in &exhibits {
             files.text += format!("{heading}\n{}\n{}\n\n", table.text(), table.note).trim_start();
         }
         files.text.extend(deciding_tasks.iter().chain(&findings).map(line));
     }
 
-    let figure_names: Vec<&String> = figure.iter().map(|file| &file.name).collect();
+    let shown = |figure: &[Output]| {
+        let names: Vec<&String> = figure.iter().map(|file| &file.name).collect();
+        figure
+            .first()
+            .map(|svg| json!({ "svg": String::from_utf8_lossy(&svg.bytes), "files": names }))
+    };
     files.views.push(json!({
         "suite": benchmark,
         "method": method,
         "scope": scope,
-        "figure": figure.first().map(|svg| json!({ "svg": String::from_utf8_lossy(&svg.bytes), "files": figure_names })),
+        "figure": shown(&figure),
+        "priorities_figure": shown(&priorities_figure),
         "exhibits": exhibits,
         "findings": findings,
         "deciding_tasks": deciding_tasks,
     }));
-    files.outputs.extend(figure);
+    files.outputs.extend(figure.into_iter().chain(priorities_figure));
 }

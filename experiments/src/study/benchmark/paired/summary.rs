@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use fauxmaster::metrics::distinct;
 
 use super::answers::{Answers, Measure, SAFETY_MEASURES};
-use super::contest::{Contest, Field, Interval, Observation, Samples, Standing, Verdict};
+use super::contest::{
+    Contest, Field, Interval, Observation, Samples, Standing, Verdict, mean_over_traces,
+};
+use super::priorities::{self, Overview};
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::study::benchmark::method::{Method, Question};
 use crate::study::benchmark::{Benchmark, Entrant};
@@ -29,6 +32,7 @@ pub(super) struct Harm<'b> {
 pub(super) struct Summary<'b> {
     pub rankings: Vec<Ranking<'b>>,
     pub harms: Vec<Harm<'b>>,
+    pub priorities: Vec<Overview<'b>>,
 }
 
 /// The record of an entrant in a ranking.
@@ -51,7 +55,31 @@ pub(super) fn trace_count<'c>(contests: impl IntoIterator<Item = &'c Contest<'c>
         .len()
 }
 
+impl Harm<'_> {
+    /// Returns the heading of its column in the summary.
+    pub(super) fn column(&self) -> String {
+        match self.setting {
+            "" => self.measure.label.to_owned(),
+            setting => format!("{}, {setting}", self.measure.label),
+        }
+    }
+}
+
 impl<'b> Ranking<'b> {
+    /// Returns the heading of its column in the summary.
+    pub(super) fn column(&self) -> String {
+        if self.question == Question::Capacity {
+            format!("capacity at {}", self.tolerance)
+        } else {
+            "safe capacity".to_owned()
+        }
+    }
+
+    /// Whether an entrant is compared with the best score, and not with its own plain version.
+    pub(super) fn ranks(&self, benchmark: &Benchmark, entrant: &Entrant) -> bool {
+        is_ranked(benchmark, self.question, entrant)
+    }
+
     pub(super) fn tally(&self, entrant: &Entrant) -> Option<Tally<'b>> {
         let distance =
             |contest: &&'b Contest<'b>| Some((contest.case, contest.distances(entrant)?.median()));
@@ -86,14 +114,34 @@ impl<'b> Ranking<'b> {
     }
 }
 
-fn field_of<'b>(
+fn is_ranked(benchmark: &Benchmark, question: Question, entrant: &Entrant) -> bool {
+    question != Question::Capacity || benchmark.plain_version_of(entrant).is_none()
+}
+
+/// Returns the machines of the best score, of which distances are shares.
+fn best_mean(contest: &Contest<'_>) -> Option<f64> {
+    contest.field.best()?.mean()
+}
+
+/// Summarizes some contests. `samples_of` returns multiples of a contest's `unit_of`, and the threshold is scaled likewise.
+pub(super) fn field_of<'b>(
     benchmark: &'b Benchmark,
     contests: &[&Contest<'_>],
     samples_of: impl Fn(&Contest<'_>, &Entrant) -> Option<Samples>,
+    unit_of: impl Fn(&Contest<'_>) -> Option<f64>,
 ) -> Field<'b> {
     let standing =
         |entrant| Standing::over_traces(entrant, contests, |contest| samples_of(contest, entrant));
-    Field(benchmark.entrants.iter().filter_map(standing).collect())
+    let threshold = mean_over_traces(contests, |contest| {
+        Some(Observation {
+            value: contest.field.threshold? / unit_of(contest)?,
+            is_censored: false,
+        })
+    });
+    Field {
+        standings: benchmark.entrants.iter().filter_map(standing).collect(),
+        threshold: threshold.map(|threshold| threshold.value),
+    }
 }
 
 impl<'b> Summary<'b> {
@@ -104,8 +152,14 @@ impl<'b> Summary<'b> {
     ) -> Self {
         let ranking = |question, tolerance: &'b String| {
             let contests = answers.select(question, |contest| contest.tolerance == tolerance);
-            let distances =
-                field_of(benchmark, &contests, |contest, entrant| contest.distances(entrant));
+            let distances = field_of(
+                benchmark,
+                &contests,
+                |contest, entrant| {
+                    contest.distances(entrant).filter(|_| is_ranked(benchmark, question, entrant))
+                },
+                best_mean,
+            );
             (!contests.is_empty()).then_some(Ranking { question, tolerance, contests, distances })
         };
         let of_capacity =
@@ -119,13 +173,20 @@ impl<'b> Summary<'b> {
                 let contests = answers.select(Question::Safety, |contest| {
                     contest.measure == measure.key && contest.case.role.setting == setting
                 });
-                let field = field_of(benchmark, &contests, |contest, entrant| {
-                    contest.field.samples_of(entrant).cloned()
-                });
-                harms.extend((!field.0.is_empty()).then_some(Harm { setting, measure, field }));
+                let field = field_of(
+                    benchmark,
+                    &contests,
+                    |contest, entrant| contest.field.samples_of(entrant).cloned(),
+                    |_| Some(1.0),
+                );
+                harms.extend((!field.standings.is_empty()).then_some(Harm {
+                    setting,
+                    measure,
+                    field,
+                }));
             }
         }
-        Self { rankings, harms }
+        Self { rankings, harms, priorities: priorities::overviews(benchmark, answers) }
     }
 
     pub(super) fn rankings_of(&self, question: Question) -> impl Iterator<Item = &Ranking<'b>> {
@@ -139,11 +200,12 @@ impl<'b> Summary<'b> {
 
     /// Draws a panel for each setting, with a point for each entrant. Capacity is that of the first tolerance.
     pub(super) fn trade_off(&self, scope: &str) -> Option<Chart> {
-        let ranking =
-            self.rankings_of(Question::Capacity).find(|ranking| !ranking.distances.0.is_empty())?;
+        let ranking = self
+            .rankings_of(Question::Capacity)
+            .find(|ranking| !ranking.distances.standings.is_empty())?;
         let mut panels = Vec::new();
         for (group, harm) in self.main_harms().enumerate() {
-            let series = harm.field.0.iter().filter_map(|standing| {
+            let series = harm.field.standings.iter().filter_map(|standing| {
                 let datum = point(ranking.distances.standing_of(standing.entrant)?, standing)?;
                 Some(Series::new(&standing.entrant.name, Mark::Points, [datum]))
             });

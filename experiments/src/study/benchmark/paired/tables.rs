@@ -4,7 +4,7 @@ use fauxmaster::internal::Units;
 use replay::metrics::Unit;
 
 use super::answers::{Answers, Measure, SAFETY_MEASURES};
-use super::contest::{Field, Standing, Verdict};
+use super::contest::{Contest, Field, Observation, Standing, Verdict, mean_over_traces};
 use super::summary::{Harm, Ranking, Summary, trace_count};
 use crate::chart::table::Table;
 use crate::number::{decimal, percent, signed_percent};
@@ -12,34 +12,53 @@ use crate::study::benchmark::method::Question;
 use crate::study::benchmark::tables::at_least;
 use crate::study::benchmark::{Benchmark, Case, Entrant};
 
-const ABOUT_MEANS: &str = "Each value is the median over a case's samples, averaged over the cases. \
+pub(super) const ABOUT_MEANS: &str = "Each value is the median over a case's samples, averaged over the cases. \
     All traces have equal weight, and the synthetic cases together count as one trace.";
-const ABOUT_TIES: &str = "≈: not significantly different from the best.";
 
-struct Cell {
+/// Explains the marks of the values that do not lose.
+pub(super) fn about_marks(benchmark: &Benchmark) -> &'static str {
+    if benchmark.has_thresholds() {
+        "(tie): too close to the best to matter. (undecided): further behind, but not significantly."
+    } else {
+        "≈: not significantly different from the best."
+    }
+}
+
+/// Returns the format of a column with these values.
+pub(super) fn formatter(unit: Unit, values: impl Iterator<Item = f64>) -> impl Fn(f64) -> String {
+    let format = Units::PerColumn.column(values);
+    move |value| {
+        if unit == Unit::Share {
+            percent(value, if value < 0.05 { 2 } else { 1 })
+        } else {
+            format.amount(value, unit)
+        }
+    }
+}
+
+pub(super) struct Cell {
     text: String,
     is_winner: bool,
 }
 
 impl Cell {
-    fn plain(text: impl ToString) -> Self {
+    pub(super) fn plain(text: impl ToString) -> Self {
         Self { text: text.to_string(), is_winner: false }
     }
 
-    fn absent() -> Self {
+    pub(super) fn absent() -> Self {
         Self::plain("–")
     }
 
     /// Shows an entrant's center and, if the field `is_ranked`, how it compares with the best.
-    fn of(
+    pub(super) fn of(
         field: &Field<'_>,
         entrant: &Entrant,
         is_ranked: bool,
         format: impl Fn(f64) -> String,
     ) -> Self {
-        let Some(Standing { samples, center, is_summary, .. }) = field.standing_of(entrant) else {
-            return Self::absent();
-        };
+        let Some(own) = field.standing_of(entrant) else { return Self::absent() };
+        let Standing { samples, center, is_summary, .. } = own;
         if center.is_censored && *is_summary {
             return Self::plain("censored");
         }
@@ -51,15 +70,31 @@ impl Cell {
             ));
         }
 
-        // A difference that is too small to be printed gets no mark.
+        let is_dominated = is_ranked && field.dominant_term(own).is_some();
+        let marked = if is_dominated { format!("{text}\u{a0}*") } else { text.clone() };
+        if is_ranked && own.is_barred {
+            return Self::plain(marked).with_dagger_if(true);
+        }
+
+        // A difference that is too small to be printed, or to matter, gets no mark.
         let looks_equal = |other: &Standing<'_>| format(other.center.value) == text;
-        let best =
-            field.best_except(None).filter(|_| is_ranked && !field.0.iter().all(looks_equal));
-        let Some(best) = best else { return Self::plain(text) };
+        let best = field.best_except(None).filter(|best| {
+            let is_level =
+                |other| field.threshold.is_some() && field.compare(other, best) == Verdict::Tie;
+            is_ranked
+                && !field.standings.iter().all(looks_equal)
+                && !field.standings.iter().all(is_level)
+        });
+        let Some(best) = best else { return Self::plain(marked) };
         let is_winner = center.value <= best.center.value || looks_equal(best);
-        let is_tie =
-            !is_winner && samples.0.len() > 1 && samples.against(&best.samples) == Verdict::Tie;
-        Self { text: if is_tie { format!("≈\u{a0}{text}") } else { text }, is_winner }
+        let text = match field.compare(own, best) {
+            _ if is_winner => marked,
+            Verdict::Tie if field.threshold.is_some() => format!("{marked} (tie)"),
+            Verdict::Tie if samples.0.len() > 1 => format!("≈\u{a0}{marked}"),
+            Verdict::Undecided => format!("{marked} (undecided)"),
+            Verdict::Win | Verdict::Tie | Verdict::Loss => marked,
+        };
+        Self { text, is_winner }
     }
 
     /// Shows the summary of a measure. An entrant cannot win it by leaving tasks waiting.
@@ -76,19 +111,13 @@ impl Cell {
         Self::of(&ranking.distances, entrant, true, |share| signed_percent(share, 1))
     }
 
-    fn of_measure(field: &Field<'_>, entrant: &Entrant, measure: &Measure) -> Self {
-        let format = Units::PerColumn.column(field.0.iter().map(|standing| standing.center.value));
-        Self::of(field, entrant, measure.is_harm, |value| {
-            if measure.unit == Unit::Share {
-                percent(value, if value < 0.05 { 2 } else { 1 })
-            } else {
-                format.amount(value, measure.unit)
-            }
-        })
+    pub(super) fn of_measure(field: &Field<'_>, entrant: &Entrant, measure: &Measure) -> Self {
+        let values = field.standings.iter().map(|standing| standing.center.value);
+        Self::of(field, entrant, measure.is_harm, formatter(measure.unit, values))
     }
 }
 
-fn table(
+pub(super) fn table(
     benchmark: &Benchmark,
     columns: Vec<String>,
     rows: impl Iterator<Item = Vec<Cell>>,
@@ -110,16 +139,9 @@ pub(super) fn of_summary(
     answers: &Answers<'_>,
 ) -> Table {
     let mut columns = vec!["policy".to_owned()];
-    columns.extend(
-        summary
-            .rankings_of(Question::Capacity)
-            .map(|ranking| format!("capacity at {}", ranking.tolerance)),
-    );
-    columns.extend(summary.main_harms().map(|harm| match harm.setting {
-        "" => harm.measure.label.to_owned(),
-        setting => format!("{}, {setting}", harm.measure.label),
-    }));
-    columns.extend(summary.rankings_of(Question::SafeCapacity).map(|_| "safe capacity".to_owned()));
+    columns.extend(summary.rankings_of(Question::Capacity).map(Ranking::column));
+    columns.extend(summary.main_harms().map(Harm::column));
+    columns.extend(summary.rankings_of(Question::SafeCapacity).map(Ranking::column));
 
     let row = |entrant: &Entrant| {
         let distances = |question| {
@@ -131,12 +153,14 @@ pub(super) fn of_summary(
             Cell::of_harm(harm, entrant, &answers.cases_with_waiting(benchmark, entrant))
         }));
         cells.extend(distances(Question::SafeCapacity));
-        Some(cells).filter(|cells| cells.len() > 1)
+        let is_empty = cells[1..].iter().all(|cell| cell.text == Cell::absent().text);
+        Some(cells).filter(|cells| cells.len() > 1 && !(is_empty && benchmark.has_thresholds()))
     };
     let note = format!(
         "The capacity columns show how many more machines a policy needs than the best policy \
          in each case. The percentage in a heading is the share of the demand that may wait. \
-         {ABOUT_MEANS} {ABOUT_TIES}"
+         {ABOUT_MEANS} {}",
+        about_marks(benchmark)
     );
     table(benchmark, columns, benchmark.entrants.iter().filter_map(row), note)
 }
@@ -147,7 +171,7 @@ pub(super) fn of_ranking(benchmark: &Benchmark, ranking: &Ranking<'_>) -> Table 
     let synthetic_count =
         ranking.contests.iter().filter(|contest| contest.case.role.source.is_none()).count();
     let row = |entrant: &Entrant| {
-        let tally = ranking.tally(entrant)?;
+        let tally = ranking.tally(entrant).filter(|_| ranking.ranks(benchmark, entrant))?;
         let interval =
             ranking.distances.standing_of(entrant).and_then(|standing| standing.quartiles);
         Some(vec![
@@ -205,12 +229,15 @@ pub(super) fn of_machines(
     let has_bounds = ranking.question == Question::Capacity;
     let mut columns = vec!["case".to_owned()];
     columns.extend(has_bounds.then(|| "bound".to_owned()));
-    columns.extend(benchmark.entrants.iter().map(|entrant| entrant.name.clone()));
+    let entrants = || {
+        entrants_of(benchmark, ranking.question).filter(|entrant| ranking.ranks(benchmark, entrant))
+    };
+    columns.extend(entrants().map(|entrant| entrant.name.clone()));
 
     let rows = ranking.contests.iter().map(|contest| {
         let mut cells = vec![Cell::plain(&contest.case.name)];
         cells.extend(contest.bounds.mean().map(|bound| Cell::plain(decimal(bound, 1))));
-        for entrant in &benchmark.entrants {
+        for entrant in entrants() {
             let mut cell = Cell::of(&contest.field, entrant, true, |machines| decimal(machines, 1));
             let chosen = answers.chosen.iter().find(|chosen| {
                 chosen.case.name == contest.case.name && chosen.entrant.name == entrant.name
@@ -226,8 +253,9 @@ pub(super) fn of_machines(
         if has_bounds { "" } else { " The number after “at” is the tuned request factor." };
     let note = format!(
         "Machines needed if {} of the demand may wait, averaged over the samples.{factors} \
-         If the search gave up in a sample (censored), the median is shown instead. {ABOUT_TIES}",
-        ranking.tolerance
+         If the search gave up in a sample (censored), the median is shown instead. {}",
+        ranking.tolerance,
+        about_marks(benchmark)
     );
     table(benchmark, columns, rows, note)
 }
@@ -251,12 +279,12 @@ pub(super) fn of_safety(benchmark: &Benchmark, case: &Case, answers: &Answers<'_
         });
         [Cell::plain(&entrant.name)].into_iter().chain(cells).collect()
     };
-    let rows = benchmark.entrants.iter().filter(|_| !contests.is_empty()).map(row);
+    let rows = entrants_of(benchmark, Question::Safety).filter(|_| !contests.is_empty()).map(row);
     table(
         benchmark,
         columns.map(String::from).collect(),
         rows,
-        format!("Means over the samples of {}. {ABOUT_TIES}", case.name),
+        format!("Means over the samples of {}. {}", case.name, about_marks(benchmark)),
     )
 }
 
@@ -272,6 +300,61 @@ pub(super) fn of_setting(
         let cells = harms.iter().map(|harm| Cell::of_harm(harm, entrant, &cases_with_waiting));
         [Cell::plain(&entrant.name)].into_iter().chain(cells).collect()
     };
-    let note = format!("{ABOUT_MEANS} {ABOUT_TIES}");
-    table(benchmark, columns.map(String::from).collect(), benchmark.entrants.iter().map(row), note)
+    let note = format!("{ABOUT_MEANS} {}", about_marks(benchmark));
+    let rows = entrants_of(benchmark, Question::Safety).map(row);
+    table(benchmark, columns.map(String::from).collect(), rows, note)
+}
+
+fn entrants_of(benchmark: &Benchmark, question: Question) -> impl Iterator<Item = &Entrant> {
+    benchmark.entrants.iter().filter(move |entrant| entrant.answers(question))
+}
+
+/// Makes the table of the machines that each variant needs, compared with its plain version.
+pub(super) fn of_variants(benchmark: &Benchmark, ranking: &Ranking<'_>) -> Table {
+    let pair = |contest: &Contest<'_>, variant: &Entrant| {
+        let own = contest.field.standing_of(variant)?;
+        let plain = contest.field.standing_of(benchmark.plain_version_of(variant)?)?;
+        let change = Observation {
+            value: own.center.value / plain.center.value - 1.0,
+            is_censored: own.center.is_censored || plain.center.is_censored,
+        };
+        Some((change, contest.field.compare(own, plain)))
+    };
+    let cell = |change: Observation, mark: &str| {
+        let text = change.exact().map(|share| format!("{}{mark}", signed_percent(share, 1)));
+        Cell::plain(text.unwrap_or("censored".to_owned()))
+    };
+
+    let mut columns = vec!["case".to_owned()];
+    let mut variants = Vec::new();
+    let mut means = vec![Cell::plain("mean")];
+    for entrant in &benchmark.entrants {
+        let change = |contest: &Contest<'_>| pair(contest, entrant).map(|(change, _)| change);
+        if let Some(mean) = mean_over_traces(&ranking.contests, change) {
+            columns.push(entrant.name.clone());
+            variants.push(entrant);
+            means.push(cell(mean, ""));
+        }
+    }
+
+    let row = |contest: &&Contest<'_>| {
+        let mut cells = vec![Cell::plain(&contest.case.name)];
+        for variant in &variants {
+            let (change, verdict) = pair(contest, variant)?;
+            cells.push(match verdict {
+                Verdict::Tie => cell(change, " (tie)"),
+                Verdict::Undecided => cell(change, " (undecided)"),
+                Verdict::Win | Verdict::Loss => cell(change, ""),
+            });
+        }
+        Some(cells)
+    };
+    let rows = ranking.contests.iter().filter_map(row).chain([means]);
+    let note = format!(
+        "Change in the machines needed, compared with the same policy without the options or the \
+         optimizer, if {} of the demand may wait. Only replays are included. In the mean, all \
+         traces have equal weight. (tie): less than one machine. (undecided): not significant.",
+        ranking.tolerance
+    );
+    table(benchmark, columns, rows.filter(|_| !variants.is_empty()), note)
 }
