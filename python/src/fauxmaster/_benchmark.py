@@ -70,7 +70,7 @@ class Scorecard:
 
     @cached_property
     def priorities(self) -> pa.Table:
-        """`priorities.csv` of version 3: delay and lost work by `case`, `recovery`, `policy`, `seed` and `band`."""
+        """`priorities.csv` of version 3: the delay and lost work of each band in each run."""
         return self.study._table("priorities.csv")
 
     @property
@@ -124,7 +124,8 @@ def benchmark(
     >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
 
     `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
-    `suite="v3"` adds priorities and preemption. A built-in rival may have options, as in `"best-fit --migrate 30s"`.
+    `suite="v3"` adds priorities and preemption.
+    A built-in rival may have options, as in `"best-fit --migrate 30s"`.
     The benchmark is a `study` in `out`, so a second call repeats only the runs of a changed function.
     The other parameters are the options of `experiments benchmark`, such as `suite` and `with_inputs`.
     Each lost case gets a page that explains it; `no_why=True` saves that time, as in a parameter search.

@@ -237,10 +237,9 @@ impl Losses {
 
         let listed: f64 = self.costliest.iter().map(|eviction| eviction.lost).sum();
         let mut sentences = vec![format!(
-            "Under {loser}, work is lost in {}, and {} of that work in the {} below.",
+            "Under {loser}, work is lost in {}. The following account for {} of that work.",
             counted(self.eviction_count, "eviction"),
             percent((listed / lost).min(1.0), 0),
-            self.costliest.len(),
         )];
         for eviction in &self.costliest {
             sentences.push(eviction.describe(self.resource, loser, winner));

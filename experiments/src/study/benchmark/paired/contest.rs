@@ -292,13 +292,14 @@ impl Field<'_> {
         })
     }
 
-    /// Returns the term that makes most of a mean: more than half, or of two terms more than three quarters.
+    /// Returns the term that makes most of a mean: more than half, or of two terms more than three quarters. Terms count by
+    /// their size, because with opposite signs any of them could exceed the mean.
     pub(super) fn dominant_term<'s>(&self, standing: &'s Standing<'_>) -> Option<&'s Term> {
         let threshold = self.threshold?;
-        let mean = standing.center.exact().filter(|&mean| !is_negligible(mean.abs(), threshold))?;
-        let count = standing.terms.len() as f64;
-        let share_min = (1.5 / count).max(0.5);
-        standing.terms.iter().find(|term| term.value.value / (count * mean) > share_min)
+        standing.center.exact().filter(|&mean| !is_negligible(mean.abs(), threshold))?;
+        let total: f64 = standing.terms.iter().map(|term| term.value.value.abs()).sum();
+        let share_min = (1.5 / standing.terms.len() as f64).max(0.5);
+        standing.terms.iter().find(|term| term.value.value.abs() > share_min * total)
     }
 }
 

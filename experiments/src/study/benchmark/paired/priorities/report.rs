@@ -20,7 +20,7 @@ use crate::study::results::fields;
 
 pub(in super::super) const ABOUT_DELAY: &str = "Delay is the share of the tasks' time that goes into waiting or into work that is lost, weighted by size.";
 
-pub(in super::super) const ABOUT_OVERVIEW: &str = "Delay and lost work are relative to random preemption, which has 100 %. The top band's delay is a plain share.";
+pub(in super::super) const ABOUT_OVERVIEW: &str = "Delay and lost work are relative to random preemption, which has 100\u{a0}%. The top band's delay is a plain share.";
 
 /// Formats a multiple of the random control's value.
 pub(in super::super) fn over_random(ratio: f64) -> String {
@@ -95,7 +95,7 @@ fn all_cases<'a, 'b>(answers: &'a Answers<'b>) -> Vec<Vec<&'a Contest<'b>>> {
     Recovery::ALL.into_iter().flat_map(|recovery| answers.of_priorities(recovery)).collect()
 }
 
-/// Names each entrant with the cases in which a condition holds for it.
+/// Names each entrant with the cases in which a condition holds for it. A case has its recovery if only one is meant.
 fn entrants_with_cases(
     benchmark: &Benchmark,
     answers: &Answers<'_>,
@@ -103,9 +103,18 @@ fn entrants_with_cases(
 ) -> Vec<String> {
     let cases = all_cases(answers);
     let describe = |entrant: &Entrant| {
-        let names =
-            cases.iter().filter(|case| holds(case, entrant)).map(|case| &*case[0].case.name);
-        let names = fauxmaster::metrics::distinct(names);
+        let meant: Vec<&Contest<'_>> =
+            cases.iter().filter(|case| holds(case, entrant)).map(|case| case[0]).collect();
+        let names = fauxmaster::metrics::distinct(meant.iter().map(
+            |Contest { case, recovery, .. }| {
+                let is_alone =
+                    meant.iter().filter(|other| other.case.name == case.name).count() == 1;
+                match recovery.filter(|_| is_alone) {
+                    Some(recovery) => format!("{} with {}", case.name, recovery.name()),
+                    None => case.name.clone(),
+                }
+            },
+        ));
         (!names.is_empty()).then(|| format!("{} ({})", entrant.name, names.join(", ")))
     };
     benchmark.entrants.iter().filter_map(describe).collect()
@@ -193,7 +202,8 @@ pub(in super::super) fn figure(
         panels.push(panel(&lost, lost_measure.label, 1.0, panels.len()));
     }
     let note = format!(
-        "Shorter bars are better. {ABOUT_DELAY} Bars are means, and whiskers are 95 % confidence intervals. {scope}"
+        "Shorter bars are better, but a scheduler with † does not protect the higher bands, and cannot win. \
+         {ABOUT_DELAY} Bars are means, and whiskers are 95 % confidence intervals. {scope}"
     );
     (!panels.is_empty())
         .then(|| Chart { note, ..Chart::new("Delay and lost work in full cells", panels) })
@@ -213,7 +223,19 @@ fn panel(contests: &[&Contest<'_>], label: &str, factor: f64, group: usize) -> P
             .collect()
     };
     let series = contests.iter().map(|contest| {
-        Series::new(contest.recovery.map_or("", Recovery::name), Mark::Bars, bars(&contest.field))
+        let marks = contest
+            .field
+            .standings
+            .iter()
+            .map(|standing| if standing.is_barred { "†" } else { "" });
+        Series {
+            texts: marks.map(String::from).collect(),
+            ..Series::new(
+                contest.recovery.map_or("", Recovery::name),
+                Mark::Bars,
+                bars(&contest.field),
+            )
+        }
     });
     let names = contests[0].field.standings.iter().map(|standing| standing.entrant.name.clone());
     Panel::new(
