@@ -78,4 +78,20 @@ def test_starving_the_free_band_loses_the_priority_question(tmp_path):
     rows = [row for row in card.priorities.to_pylist() if row["recovery"] == "checkpoints"]
     delay = {(row["policy"], row["band"]): row["delay_share"] for row in rows}
     assert delay["Starving", "free"] == 1 and delay["Starving", "all"] > 2 * delay["best-fit", "all"]
-    assert "far more free delay than random preemption: Starving" in card.summary()
+    assert "far more free delay than shape-fit-2: Starving" in card.summary()
+
+
+class OnlyForProduction(fm.Policy):
+    """Loses little work, because batch tasks never preempt."""
+
+    base = "shape-fit-2"
+
+    def victims(self, task, running, cell):
+        return running.progress * running.gpu + (0 if task.band == "production" else np.inf)
+
+
+def test_a_policy_that_preempts_only_for_production_cannot_win(tmp_path):
+    options = {**SMALL, "seeds": 2, "no_why": True}
+    card = fm.benchmark(OnlyForProduction, suite="v3", cases=["training"], out=tmp_path, **options)
+    barred = next(line for line in card.summary().splitlines() if "too much batch delay" in line)
+    assert "OnlyForProduction (training)" in barred

@@ -161,7 +161,7 @@ pub(super) fn series(
             .for_each(|y| rule(to, vec![(left, y), (right, y)], look)),
     }
     for (datum, text) in series.data.iter().zip(&series.texts) {
-        if frame.shows(series.mark, datum) {
+        if frame.shows(series.mark, datum) && !text.is_empty() {
             let ends = [datum.x_error.map(|it| it[1]), (series.mark == Mark::Bars).then_some(0.0)];
             let end = ends.into_iter().flatten().fold(datum.x, f64::max);
             let (x, y) = frame.at(end, dodged(frame, datum, slot).y);

@@ -76,7 +76,12 @@ fn a_case_runs_with_restarts_and_checkpoints_and_never_preempting_cannot_win() {
 
     assert!(line_of(&said, "best-fit --preemption kubernetes").contains('★'), "{said}");
     assert!(line_of(&said, never).contains('†') && !line_of(&said, never).contains('★'), "{said}");
-    assert!(said.contains(&format!("preemption gains over none: {never} (full).")), "{said}");
+    assert!(said.contains(&format!("too much production delay: {never} (full).")), "{said}");
+    let summary = site.rows("out/priorities-summary.csv");
+    assert_eq!(numbers(&summary, &[("policy", never)], "barred"), [1.0; 2]);
+    assert_eq!(numbers(&summary, &[("policy", "best-fit")], "barred"), [0.0; 2]);
+    let pairs = site.read("out/pairs.csv");
+    assert!(pairs.contains(&format!("delay_share,{never},best-fit,barred,restarts")), "{pairs}");
     assert_eq!(line_of(&said, "shape-fit-2 --preemption random").matches("100\u{a0}%").count(), 3);
     assert!(site.read("out/delay.svg").contains("core-hours lost"));
     site.run("verify out --threads 1");
@@ -93,7 +98,7 @@ fn a_scheduler_with_the_least_delay_loses_if_it_does_not_protect_production() {
     let useless = "best-fit --preemption never";
     let output = site
         .command(&format!("{RUN} --cases full --policies"))
-        .arg(format!("{useless},best-fit"))
+        .arg(format!("{useless},best-fit,best-fit --queue sjf"))
         .output()
         .unwrap();
     let said = String::from_utf8(output.stdout).unwrap();
@@ -105,6 +110,8 @@ fn a_scheduler_with_the_least_delay_loses_if_it_does_not_protect_production() {
         line_of(&said, useless).contains('†') && !line_of(&said, useless).contains('★'),
         "{said}"
     );
+
+    assert!(said.contains("preemption alone: best-fit --queue sjf."), "{said}");
 
     let output = site.command("why out --json --policy").arg(useless).output().unwrap();
     let why: Value = serde_json::from_slice(&output.stdout).unwrap();

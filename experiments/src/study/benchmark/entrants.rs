@@ -17,6 +17,10 @@ use crate::study::file::{Map, Run};
 pub(super) const NEVER_CONTROL: &str = "shape-fit-2 --preemption never";
 pub(super) const RANDOM_CONTROL: &str = "shape-fit-2 --preemption random";
 
+/// The control that shows what the higher bands can expect. Random preemption is no standard for that, because it evicts
+/// the middle bands too. The last name is used only if the first is not an entrant.
+pub(super) const BORG_CONTROLS: [&str; 2] = ["shape-fit-2", "shape-fit-2 --preemption borg"];
+
 /// A policy, alone or with options.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Entrant {
@@ -77,6 +81,12 @@ impl Entrant {
     pub(super) fn takes_part(&self, case: &Case) -> bool {
         self.answers(case.role.question)
             && (self.is_score || case.run == Run::Replay && !case.is_control)
+    }
+
+    /// Whether the entrant decides by itself when a task gets its turn, with an option or with hooks.
+    pub(super) fn has_own_queue(&self) -> bool {
+        let has_hooks = !self.is_score && self.name == self.plain_name();
+        has_hooks || self.options.contains_key("queue")
     }
 
     /// Returns the name of the policy without options and without the optimizer.
@@ -143,7 +153,9 @@ pub(super) fn all(
         }
     }
     if questions.contains(&Question::Priorities) {
-        for name in [RANDOM_CONTROL, NEVER_CONTROL] {
+        let [plain, with_rule] = BORG_CONTROLS;
+        let borg = Some(with_rule).filter(|_| names.iter().all(|name| name != plain));
+        for name in borg.into_iter().chain([RANDOM_CONTROL, NEVER_CONTROL]) {
             add_to(Question::Priorities, Entrant::named(name, host)?, &mut all);
         }
     }

@@ -71,7 +71,8 @@ impl Headline<'_> {
                 Some(term) => Cell::plain(term.value.exact().map_or("censored".to_owned(), format)),
                 None => Cell::absent(),
             };
-            [Cell::plain(&standing.entrant.name)]
+            let mark = if standing.is_barred { "\u{a0}†" } else { "" };
+            [Cell::plain(format!("{}{mark}", standing.entrant.name))]
                 .into_iter()
                 .chain(names.iter().map(cell))
                 .collect()
@@ -88,8 +89,11 @@ impl Headline<'_> {
 pub(super) fn caveat(headlines: &[Headline<'_>]) -> Option<String> {
     let describe = |Headline { name, field, .. }: &Headline<'_>| {
         let terms = field.standings.iter().filter_map(|standing| field.dominant_term(standing));
-        let names = distinct(terms.map(|term| &*term.name));
-        (!names.is_empty()).then(|| format!("{} in “{name}”", names.join(" or ")))
+        match &*distinct(terms.map(|term| &*term.name)) {
+            [] => None,
+            [trace] => Some(format!("{trace} in “{name}”")),
+            _ => Some(format!("different ones in “{name}” (see by-trace.csv)")),
+        }
     };
     listing("* One trace or case makes most of this mean", headlines.iter().filter_map(describe))
 }

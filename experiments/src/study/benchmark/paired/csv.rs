@@ -120,7 +120,13 @@ pub(super) fn of_pairs(benchmark: &Benchmark, answers: &Answers<'_>) -> Output {
             for rival in
                 field.standings.iter().filter(|rival| rival.entrant.name != own.entrant.name)
             {
-                let verdict = if is_ranked { field.compare(own, rival).name() } else { "" };
+                let verdict = if !is_ranked {
+                    ""
+                } else if own.is_barred || rival.is_barred {
+                    "barred"
+                } else {
+                    field.compare(own, rival).name()
+                };
                 let texts = [
                     &*case.name,
                     tolerance,

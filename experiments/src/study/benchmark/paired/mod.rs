@@ -153,7 +153,7 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
     all.push(summarizing(
         "priorities".to_owned(),
         "Priorities summary".to_owned(),
-        "priorities.csv",
+        "priorities-summary.csv",
         priorities::report::of_overviews(benchmark, &summary.priorities),
     ));
     for (number, harms) in (1..).zip(summary.harms.chunk_by(|a, b| a.setting == b.setting)) {
@@ -253,9 +253,11 @@ pub(super) fn add_files(
         Output::fixed("suite.yaml".to_owned(), benchmark.text.clone().into_bytes()),
     ]);
     if benchmark.has_thresholds() {
-        files
-            .outputs
-            .extend([priorities::report::of_runs(&outcomes), by_trace::of_terms(&headlines)]);
+        files.outputs.extend([
+            priorities::report::of_runs(&outcomes),
+            priorities::report::of_summary(&summary.priorities),
+            by_trace::of_terms(&headlines),
+        ]);
     }
     // A table or a figure in a paper has to carry its caveats.
     let qualified_scope = [std::slice::from_ref(&scope), &caveats].concat().join(" ");

@@ -1,7 +1,7 @@
 //! The question about priorities: who waits and who loses work in a full cell.
 //!
 //! Only the delay of all tasks together is ranked, because it counts both waiting and lost work. A policy that never preempts
-//! would often have the lowest, so an entrant can win only if it protects the higher bands. The two controls set the scale
+//! would often have the lowest, so an entrant can win only if it protects the higher bands. The controls set the scale
 //! for that. The other measures say who pays.
 //!
 //! - This file has the measures, the contests and their means over traces.
@@ -13,19 +13,19 @@ use cell::Band;
 use replay::metrics::Unit;
 
 use super::answers::{Answers, Measure};
-use super::contest::{Contest, Field, Standing, Verdict};
+use super::contest::{Contest, Field, Samples, Standing, Verdict};
 use super::summary::field_of;
-use crate::study::benchmark::entrants::{NEVER_CONTROL, RANDOM_CONTROL};
+use crate::study::benchmark::entrants::{BORG_CONTROLS, NEVER_CONTROL, RANDOM_CONTROL};
 use crate::study::benchmark::method::{Question, Recovery};
 use crate::study::benchmark::runs::Outcome;
 use crate::study::benchmark::{Benchmark, Entrant};
 
-/// An entrant protects a band if it achieves at least this part of the gain of random preemption over none. Our choice.
-const PROTECTION_MIN: f64 = 0.75;
+/// The delay of a higher band may exceed that under Borg's rule by this part of the effect that the rule has on the band,
+/// compared with never preempting. Our choice.
+const ALLOWANCE_SHARE: f64 = 0.25;
 
-/// A delay that is at most so much above that of random preemption always counts as protection, because machine failures
-/// alone cause such differences. Our choice.
-const PROTECTION_SLACK: f64 = 0.005;
+/// The smallest allowance, because machine failures alone cause such differences. Our choice.
+const ALLOWANCE_MIN: f64 = 0.005;
 
 const fn unranked(key: &'static str, label: &'static str, unit: Unit) -> Measure {
     Measure { key, label, unit, is_harm: false }
@@ -151,18 +151,27 @@ fn lost_work<'c, 'b>(contests: &[&'c Contest<'b>]) -> Option<&'c Contest<'b>> {
         .find_map(|measure| find(contests.iter().copied(), measure))
 }
 
-/// Returns the entrants that do not protect the band of this contest.
+fn borg_control<'f>(field: &'f Field<'_>) -> Option<&'f Standing<'f>> {
+    BORG_CONTROLS.iter().find_map(|name| field.named(name))
+}
+
+/// Returns the entrants that do not protect the band of this contest. Up to twice the allowance, the excess has to be
+/// significant, so that chance does not bar an entrant near the limit.
 fn neglecting(contest: &Contest<'_>) -> Vec<String> {
     let field = &contest.field;
-    let (Some(random), Some(never)) = (field.named(RANDOM_CONTROL), field.named(NEVER_CONTROL))
-    else {
+    let (Some(borg), Some(never)) = (borg_control(field), field.named(NEVER_CONTROL)) else {
         return Vec::new();
     };
-    let gain = never.center.value - random.center.value;
-    let limit = random.center.value + ((1.0 - PROTECTION_MIN) * gain).max(PROTECTION_SLACK);
-    let neglecting =
-        field.standings.iter().filter(|standing| gain > 0.0 && standing.center.value > limit);
-    neglecting.map(|standing| standing.entrant.name.clone()).collect()
+    let effect = (never.center.value - borg.center.value).abs();
+    let allowance = (ALLOWANCE_SHARE * effect).max(ALLOWANCE_MIN);
+    let limits = Samples::exact(borg.samples.0.iter().map(|sample| sample.value + allowance));
+
+    let neglects = |standing: &&Standing<'_>| {
+        let excess = standing.center.value - borg.center.value;
+        excess > 2.0 * allowance
+            || excess > allowance && standing.samples.against(&limits) == Verdict::Loss
+    };
+    field.standings.iter().filter(neglects).map(|standing| standing.entrant.name.clone()).collect()
 }
 
 /// The cases of one kind of recovery, over all traces.
@@ -173,7 +182,7 @@ pub(super) struct Overview<'b> {
     pub delay: Field<'b>,
     /// The lost work over that of the random control. It is often 0, so its mean is arithmetic.
     pub lost_work: Field<'b>,
-    /// The delay of each case's highest band, as a share.
+    /// The mean delay of each case's highest band, as a share. A median would hide that production waits in a few samples.
     pub top_delay: Field<'b>,
 }
 
@@ -203,8 +212,9 @@ pub(super) fn overviews<'b>(benchmark: &'b Benchmark, answers: &Answers<'_>) -> 
     };
     let overview = |recovery| {
         let cases = answers.of_priorities(recovery);
-        let own_samples =
-            |contest: &Contest<'_>, entrant: &Entrant| contest.field.samples_of(entrant).cloned();
+        let own_mean = |contest: &Contest<'_>, entrant: &Entrant| {
+            Some(Samples::exact([contest.field.samples_of(entrant)?.mean()?].into_iter()))
+        };
         let of_delay: Vec<_> =
             cases.iter().filter_map(|case| find(case.iter().copied(), &DELAY)).collect();
         let of_top: Vec<_> =
@@ -214,7 +224,7 @@ pub(super) fn overviews<'b>(benchmark: &'b Benchmark, answers: &Answers<'_>) -> 
             recovery,
             delay: over_random(&of_delay, true),
             lost_work: over_random(&of_lost_work, false),
-            top_delay: field_of(benchmark, &of_top, own_samples, |_| Some(1.0)),
+            top_delay: field_of(benchmark, &of_top, own_mean, |_| Some(1.0)),
         })
     };
     Recovery::ALL.into_iter().filter_map(overview).collect()

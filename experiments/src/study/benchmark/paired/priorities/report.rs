@@ -2,15 +2,18 @@
 
 use cell::Band;
 
-use super::{DELAY, DELAY_OF_BANDS, METRICS, Overview, find, lost_work, measures};
+use super::{
+    DELAY, DELAY_OF_BANDS, METRICS, Overview, borg_control, find, higher_bands, lost_work,
+    measures, neglecting,
+};
 use crate::chart::table::Table;
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::number::percent;
 use crate::output::Output;
-use crate::study::benchmark::entrants::{NEVER_CONTROL, RANDOM_CONTROL};
+use crate::study::benchmark::entrants::{BORG_CONTROLS, NEVER_CONTROL, RANDOM_CONTROL};
 use crate::study::benchmark::method::{Question, Recovery};
 use crate::study::benchmark::paired::answers::{Answers, Measure};
-use crate::study::benchmark::paired::contest::{Contest, Field, Verdict};
+use crate::study::benchmark::paired::contest::{Contest, Field, Standing, Verdict};
 use crate::study::benchmark::paired::findings::listing;
 use crate::study::benchmark::paired::tables::{ABOUT_MEANS, Cell, about_marks, table};
 use crate::study::benchmark::runs::Outcome;
@@ -20,14 +23,14 @@ use crate::study::results::fields;
 
 pub(in super::super) const ABOUT_DELAY: &str = "Delay is the share of the tasks' time that goes into waiting or into work that is lost, weighted by size.";
 
-pub(in super::super) const ABOUT_OVERVIEW: &str = "Delay and lost work are relative to random preemption, which has 100\u{a0}%. The top band's delay is a plain share.";
+pub(in super::super) const ABOUT_OVERVIEW: &str = "Delay and lost work are relative to random preemption, which has 100\u{a0}%. The top band's delay is a plain share, and the mean over the samples.";
 
 /// Formats a multiple of the random control's value.
 pub(in super::super) fn over_random(ratio: f64) -> String {
     percent(ratio, 0)
 }
 
-/// A band is starved if its delay exceeds that under the random control by this factor and by this share. Our choice.
+/// A band is starved if its delay exceeds that under Borg's rule by this factor and by this share. Our choice.
 const STARVED_FACTOR: f64 = 2.0;
 const STARVED_SHARE: f64 = 0.2;
 
@@ -125,11 +128,16 @@ pub(in super::super) fn caveats(benchmark: &Benchmark, answers: &Answers<'_>) ->
     let is_barred = |case: &[&Contest<'_>], entrant: &Entrant| {
         case[0].field.standing_of(entrant).is_some_and(|standing| standing.is_barred)
     };
-    let barred = listing(
-        "† These schedulers cannot win, because a higher band gets less than three quarters of what random \
-         preemption gains over none",
-        entrants_with_cases(benchmark, answers, is_barred).into_iter(),
-    );
+    let barred = DELAY_OF_BANDS.iter().filter_map(|band| {
+        let neglects = |case: &[&Contest<'_>], entrant: &Entrant| {
+            find(higher_bands(case.iter().copied()).into_iter(), band)
+                .is_some_and(|contest| neglecting(contest).contains(&entrant.name))
+        };
+        listing(
+            &format!("† These schedulers cannot win, because they cause too much {}", band.label),
+            entrants_with_cases(benchmark, answers, neglects).into_iter(),
+        )
+    });
 
     let starving = DELAY_OF_BANDS.iter().filter_map(|band| {
         let starves = |case: &[&Contest<'_>], entrant: &Entrant| {
@@ -137,7 +145,7 @@ pub(in super::super) fn caveats(benchmark: &Benchmark, answers: &Answers<'_>) ->
             contest.is_some_and(|contest| is_starved(&contest.field, entrant))
         };
         listing(
-            &format!("These schedulers cause far more {} than random preemption", band.label),
+            &format!("These schedulers cause far more {} than {}", band.label, BORG_CONTROLS[0]),
             entrants_with_cases(benchmark, answers, starves).into_iter(),
         )
     });
@@ -147,18 +155,26 @@ pub(in super::super) fn caveats(benchmark: &Benchmark, answers: &Answers<'_>) ->
         .iter()
         .filter(|case| case[0].field.named(NEVER_CONTROL).is_some_and(|never| !never.is_barred));
     let untested = listing(
-        "Random preemption gains almost nothing for the higher bands in these cases, so a scheduler can win without preempting",
+        "Preemption gains almost nothing for the higher bands in these cases, so a scheduler can win without preempting",
         without_gain.map(|case| case[0].case.name.clone()),
     );
-    barred.into_iter().chain(starving).chain(untested).collect()
+
+    let with_own_queue = benchmark.entrants.iter().filter(|entrant| {
+        entrant.has_own_queue() && cases.iter().any(|case| entrant.takes_part(case[0].case))
+    });
+    let reordering = listing(
+        "These schedulers have their own queue order, admission or timer, so their delay does not show preemption alone",
+        with_own_queue.map(|entrant| entrant.name.clone()),
+    );
+    barred.chain(starving).chain(untested).chain(reordering).collect()
 }
 
-/// Whether a band's delay is far above that under the random control. Near 100 %, half of the remaining way is far.
+/// Whether a band's delay is far above that under Borg's rule. Near 100 %, half of the remaining way is far.
 fn is_starved(band: &Field<'_>, entrant: &Entrant) -> bool {
-    band.standing_of(entrant).zip(band.named(RANDOM_CONTROL)).is_some_and(|(own, random)| {
-        let random = random.center.value;
+    band.standing_of(entrant).zip(borg_control(band)).is_some_and(|(own, borg)| {
+        let usual = borg.center.value;
         let limit =
-            (STARVED_FACTOR * random).max(random + STARVED_SHARE).min(f64::midpoint(random, 1.0));
+            (STARVED_FACTOR * usual).max(usual + STARVED_SHARE).min(f64::midpoint(usual, 1.0));
         own.center.value > limit
     })
 }
@@ -222,20 +238,19 @@ fn panel(contests: &[&Contest<'_>], label: &str, factor: f64, group: usize) -> P
             })
             .collect()
     };
-    let series = contests.iter().map(|contest| {
-        let marks = contest
-            .field
-            .standings
-            .iter()
-            .map(|standing| if standing.is_barred { "†" } else { "" });
-        Series {
-            texts: marks.map(String::from).collect(),
-            ..Series::new(
-                contest.recovery.map_or("", Recovery::name),
-                Mark::Bars,
-                bars(&contest.field),
-            )
-        }
+    // The bars of one entrant are too close for a mark each, so only the first of its barred ones gets the mark.
+    let marks = |position: usize| -> Vec<String> {
+        let mark = |standing: &Standing<'_>| {
+            let is_barred = |contest: &&Contest<'_>| {
+                contest.field.standing_of(standing.entrant).is_some_and(|own| own.is_barred)
+            };
+            if contests.iter().position(is_barred) == Some(position) { "†" } else { "" }
+        };
+        contests[position].field.standings.iter().map(mark).map(String::from).collect()
+    };
+    let series = contests.iter().enumerate().map(|(position, contest)| Series {
+        texts: marks(position),
+        ..Series::new(contest.recovery.map_or("", Recovery::name), Mark::Bars, bars(&contest.field))
     });
     let names = contests[0].field.standings.iter().map(|standing| standing.entrant.name.clone());
     Panel::new(
@@ -275,4 +290,23 @@ pub(in super::super) fn of_runs(outcomes: &[Outcome<'_>]) -> Output {
     }
     let head = format!("case,recovery,policy,seed,band,{},migrations", METRICS.join(","));
     csv("priorities.csv", &head, rows.into_iter())
+}
+
+/// Makes `priorities-summary.csv`, which has the numbers of the summary and says who cannot win.
+pub(in super::super) fn of_summary(overviews: &[Overview<'_>]) -> Output {
+    let mut rows = Vec::new();
+    for Overview { recovery, delay, lost_work, top_delay } in overviews {
+        for Standing { entrant, center, is_barred, .. } in &delay.standings {
+            let value = |field: &Field<'_>| field.standing_of(entrant)?.center.exact();
+            let numbers = vec![
+                center.exact().map(libm::exp),
+                value(lost_work),
+                value(top_delay),
+                Some(f64::from(*is_barred)),
+            ];
+            rows.push((fields([recovery.name(), &entrant.name]), numbers));
+        }
+    }
+    let head = "recovery,policy,delay_over_random,lost_work_over_random,top_band_delay,barred";
+    csv("priorities-summary.csv", head, rows.into_iter())
 }
