@@ -125,23 +125,22 @@ fn entrants_with_cases(
 
 /// Returns the sentences without which the ranking would mislead.
 pub(in super::super) fn caveats(benchmark: &Benchmark, answers: &Answers<'_>) -> Vec<String> {
-    let is_barred = |case: &[&Contest<'_>], entrant: &Entrant| {
-        case[0].field.standing_of(entrant).is_some_and(|standing| standing.is_barred)
+    let neglects = |band: &Measure, case: &[&Contest<'_>], entrant: &Entrant| {
+        find(higher_bands(case.iter().copied()).into_iter(), band)
+            .is_some_and(|contest| neglecting(contest).contains(&entrant.name))
     };
     let barred = DELAY_OF_BANDS.iter().filter_map(|band| {
-        let neglects = |case: &[&Contest<'_>], entrant: &Entrant| {
-            find(higher_bands(case.iter().copied()).into_iter(), band)
-                .is_some_and(|contest| neglecting(contest).contains(&entrant.name))
-        };
         listing(
             &format!("† These schedulers cannot win, because they cause too much {}", band.label),
-            entrants_with_cases(benchmark, answers, neglects).into_iter(),
+            entrants_with_cases(benchmark, answers, |case, entrant| neglects(band, case, entrant))
+                .into_iter(),
         )
     });
 
     let starving = DELAY_OF_BANDS.iter().filter_map(|band| {
         let starves = |case: &[&Contest<'_>], entrant: &Entrant| {
-            let contest = find(case.iter().copied(), band).filter(|_| !is_barred(case, entrant));
+            let contest =
+                find(case.iter().copied(), band).filter(|_| !neglects(band, case, entrant));
             contest.is_some_and(|contest| is_starved(&contest.field, entrant))
         };
         listing(
