@@ -70,8 +70,13 @@ fn described(trace: &PublicTrace, folder: &Path) -> String {
 
 /// Returns the option that reads a trace, if its files are in the data folder.
 fn trace_option(trace: &PublicTrace, folder: &Path) -> Option<String> {
-    let public = PUBLIC_NAMES.iter().find(|public| public.name == trace.name)?;
-    Some(format!("--trace {}:{}", public.format, trace.paths_in(folder).ok()?))
+    Some(format!("--trace {}:{}", format_of(trace), trace.paths_in(folder).ok()?))
+}
+
+/// Returns the format that reads a trace. A trace that the reader does not list has the name of its format.
+fn format_of(trace: &PublicTrace) -> &'static str {
+    let public = PUBLIC_NAMES.iter().find(|public| public.name == trace.name);
+    public.map_or(trace.name, |public| public.format)
 }
 
 #[cfg(test)]
@@ -80,15 +85,16 @@ mod tests {
 
     #[test]
     fn the_trace_reader_knows_each_public_trace_and_whether_it_can_be_downloaded() {
-        assert_eq!(PUBLIC_NAMES.len(), PUBLIC_TRACES.len());
-        for (public, trace) in PUBLIC_NAMES.iter().zip(PUBLIC_TRACES) {
-            assert_eq!(public.name, trace.name);
+        for public in PUBLIC_NAMES {
+            let trace = PUBLIC_TRACES.iter().find(|trace| trace.name == public.name).unwrap();
             assert_eq!(
                 public.is_downloadable,
                 trace.files.iter().all(|file| file.published.is_some())
             );
-            let in_suite = format!("{}:${{{}}}", public.format, public.name);
-            assert!(include_str!("../../suite-v2.yaml").contains(&in_suite), "{in_suite}");
+        }
+        for trace in PUBLIC_TRACES {
+            let in_suite = format!("{}:${{{}}}", format_of(trace), trace.name);
+            assert!(include_str!("../../suite-v3.yaml").contains(&in_suite), "{in_suite}");
         }
     }
 

@@ -101,9 +101,9 @@ fn the_tables_of_attempts_and_rentals_tell_the_whole_schedule() {
         --spot-series spot.csv --speeds speeds.csv --start-delay 5s --checkpoint-interval 100s";
     let tables = "--attempts attempts.csv --rentals rentals.csv";
     let attempts = [
-        "job_id,task_index,machine,queued,placed,start,end,cause,work_done,lost_work,requested_cpu,requested_memory,requested_gpus",
-        "1,0,node-0,0.0,60.0,65.0,315.0,interrupted,500.0,50.0,2.0,1024,0.0",
-        "1,0,node-0,315.0,460.0,465.0,765.0,finished,600.0,0.0,2.0,1024,0.0",
+        "job_id,task_index,machine,queued,placed,start,end,cause,work_done,lost_work,requested_cpu,requested_memory,requested_gpus,band,preemptor_job_id,preemptor_task_index",
+        "1,0,node-0,0.0,60.0,65.0,315.0,interrupted,500.0,50.0,2.0,1024,0.0,production,,",
+        "1,0,node-0,315.0,460.0,465.0,765.0,finished,600.0,0.0,2.0,1024,0.0,production,,",
     ];
     let rentals = [
         "machine,type,requested,ready,returned,cause,price,spot",
