@@ -387,7 +387,11 @@ fn read_history(
         recognise(source)?,
     );
     let mut history;
-    if Format::of(&Source::new(&named)).is_ok_and(|it| it.takes[0])
+    // The reader of openb builds machines only for `--cluster`, and otherwise reads its node list.
+    let builds_machines = |format: &Format| {
+        format.takes[0] && (format.name != "openb" || !reading.cluster.is_empty())
+    };
+    if Format::of(&Source::new(&named)).is_ok_and(builds_machines)
         && part::Wish::read(&named).is_none()
     {
         history = read_window(source, options, of, form)?;

@@ -195,7 +195,7 @@ fn of_hooks(policy: &Policy) -> Vec<Feature> {
     let has = |name| policy.hooks().is_some_and(|it| it.first_of(&[name]).is_some());
     present([
         (F::HookState, policy.hooks().is_some_and(|it| it.has_state())),
-        (F::Kubernetes, policy.is_kubernetes()),
+        (F::Kubernetes, !policy.abilities().plans),
         (F::OrderHook, has("order")),
         (F::ScheduleHook, has("schedule")),
     ])
@@ -203,7 +203,7 @@ fn of_hooks(policy: &Policy) -> Vec<Feature> {
 
 fn is_built_in_kubernetes(name: &str) -> bool {
     Policy::by_name(name.trim_end_matches(Options::OPTIMISED))
-        .is_ok_and(|policy| policy.is_kubernetes())
+        .is_ok_and(|policy| !policy.abilities().plans)
 }
 
 /// Refuses a second order for a packing.

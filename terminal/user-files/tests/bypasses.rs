@@ -71,6 +71,7 @@ const READERS: &[&str] = &[
     "experiments/src/verify.rs",
     "fauxmaster/src/checkpoint.rs",
     "fauxmaster/src/program/mistaken_output.rs",
+    "fauxmaster/src/records.rs",
     "traces/src/export/parquet.rs",
     // These only find out what a file is.
     "experiments/src/public_traces.rs",
