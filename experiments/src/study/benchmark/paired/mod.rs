@@ -235,10 +235,10 @@ pub(super) fn add_files(
     let exhibits = exhibits(benchmark, &answers, &summary);
     let scope = findings::scope(benchmark, &answers);
     let headlines = by_trace::headlines(&summary);
-    let mut caveats = findings::caveats(benchmark, &outcomes, &answers);
-    let trade_off_caveats = caveats.clone();
-    caveats.extend(priorities::report::caveats(benchmark, &answers));
-    caveats.extend(by_trace::caveat(&headlines));
+    let general_caveats = findings::caveats(benchmark, &outcomes, &answers);
+    let priority_caveats = priorities::report::caveats(benchmark, &answers);
+    let dominance_caveat = by_trace::caveat(&headlines);
+    let caveats = [&general_caveats, &priority_caveats, dominance_caveat.as_slice()].concat();
     let findings = [caveats.clone(), findings::details(benchmark, &outcomes, &answers)].concat();
     let deciding_tasks = runs::deciding_tasks(&outcomes);
 
@@ -260,17 +260,20 @@ pub(super) fn add_files(
         ]);
     }
     // A table or a figure in a paper has to carry its caveats.
-    let qualified_scope = [std::slice::from_ref(&scope), &caveats].concat().join(" ");
-    for Exhibit { name, table, .. } in &exhibits {
-        files.outputs.push(
-            Table { note: format!("{} {qualified_scope}", table.note), ..table.clone() }
-                .latex(name),
-        );
+    let qualified_scope = [std::slice::from_ref(&scope), &general_caveats].concat().join(" ");
+    for Exhibit { question, name, table, .. } in &exhibits {
+        let mut sentences = vec![table.note.clone(), qualified_scope.clone()];
+        if matches!(question, None | Some(Question::Priorities)) {
+            sentences.extend(priority_caveats.iter().cloned());
+        }
+        if tables::has_dominated_mean(table) {
+            sentences.extend(dominance_caveat.clone());
+        }
+        files.outputs.push(Table { note: sentences.join(" "), ..table.clone() }.latex(name));
     }
-    let trade_off_scope = [std::slice::from_ref(&scope), &trade_off_caveats].concat().join(" ");
     let files_of =
         |chart: Option<Chart>, name| chart.map(|chart| chart.files(name)).unwrap_or_default();
-    let figure = files_of(summary.trade_off(&trade_off_scope), "trade-off");
+    let figure = files_of(summary.trade_off(&qualified_scope), "trade-off");
     let priorities_figure =
         files_of(priorities::report::figure(benchmark, &answers, &scope), "delay");
 

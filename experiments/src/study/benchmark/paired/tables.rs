@@ -15,6 +15,13 @@ use crate::study::benchmark::{Benchmark, Case, Entrant};
 pub(super) const ABOUT_MEANS: &str = "Each value is the median over a case's samples, averaged over the cases. \
     All traces have equal weight, and the synthetic cases together count as one trace.";
 
+/// Follows a mean of which one trace makes the most.
+const DOMINATED_MARK: &str = "\u{a0}*";
+
+pub(super) fn has_dominated_mean(table: &Table) -> bool {
+    table.rows.iter().flatten().any(|cell| cell.contains(DOMINATED_MARK))
+}
+
 /// Explains the marks of the values that do not lose.
 pub(super) fn about_marks(benchmark: &Benchmark) -> &'static str {
     if benchmark.has_thresholds() {
@@ -71,7 +78,7 @@ impl Cell {
         }
 
         let is_dominated = is_ranked && field.dominant_term(own).is_some();
-        let marked = if is_dominated { format!("{text}\u{a0}*") } else { text.clone() };
+        let marked = if is_dominated { format!("{text}{DOMINATED_MARK}") } else { text.clone() };
         if is_ranked && own.is_barred {
             return Self::plain(marked).with_dagger_if(true);
         }
