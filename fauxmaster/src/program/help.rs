@@ -58,8 +58,7 @@ const REPLAY: &[Group] = &[
     Group {
         heading: "Scheduling",
         common: "policy policies queue accounting seed seeds",
-        other: "recorded preemption budget spread spread-services racks taint-gpu-nodes whole-gpus gang-rack migrate \
-            migration-budget",
+        other: "recorded budget spread spread-services racks taint-gpu-nodes whole-gpus gang-rack migrate migration-budget",
     },
     Group {
         heading: "Simulated time",
@@ -94,7 +93,7 @@ const REPLAY: &[Group] = &[
     Group {
         heading: "Failures and evictions",
         common: "",
-        other: "machines-fail machine-mtbf rack-mtbf repair-time after-eviction checkpoint-interval back-off",
+        other: "machines-fail machine-mtbf rack-mtbf repair-time preemption after-eviction checkpoint-interval back-off",
     },
     Group {
         heading: "Model of the control plane",
