@@ -3,6 +3,7 @@
 import http.client
 import json
 import os
+import shlex
 import shutil
 import signal
 import socket
@@ -27,7 +28,7 @@ def program(name):
 
 def command(line, status=0):
     """Run a command that the Python package installs, and check its exit status."""
-    name, *words = line.split()
+    name, *words = shlex.split(line)
     done = subprocess.run([Path(sys.executable).with_name(name), *words], capture_output=True, text=True)
     assert done.returncode == status, done.stdout + done.stderr
     return done

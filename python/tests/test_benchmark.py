@@ -1,5 +1,6 @@
 import numpy as np
 import pytest
+from support import command
 
 import fauxmaster as fm
 
@@ -95,3 +96,24 @@ def test_a_policy_that_preempts_only_for_production_cannot_win(tmp_path):
     card = fm.benchmark(OnlyForProduction, suite="v3", cases=["training"], out=tmp_path, **options)
     barred = next(line for line in card.summary().splitlines() if "too much batch delay" in line)
     assert "OnlyForProduction (training)" in barred
+
+
+NO_NEW_PRODUCTION = """
+    import numpy as np
+    import fauxmaster as fm
+
+    class Closed(fm.Policy):
+        base = "shape-fit-2"
+
+        def admit(self, waiting, cell):
+            return np.where((waiting.band == "production") & ~waiting.initial, np.inf, 0)
+"""
+
+
+def test_refusing_the_few_production_tasks_that_arrive_in_googles_cell_cannot_win(project):
+    project.write({"mine.py": NO_NEW_PRODUCTION})
+    entrant = "mine.py:Closed --preemption kubernetes"
+    options = "--suite v3 --quick --brief --no-why --scores-only --cases google-priorities --seeds 3"
+    said = command(f"experiments benchmark {options} --policies '{entrant},shape-fit-2' --out out").stdout
+    assert f"they leave production tasks waiting: {entrant} (google-priorities)" in said
+    assert f"does not show preemption alone: {entrant}." in said

@@ -119,6 +119,29 @@ fn a_scheduler_with_the_least_delay_loses_if_it_does_not_protect_production() {
 }
 
 #[test]
+fn a_large_production_band_does_not_hide_that_its_arrivals_wait() {
+    let site = site_with(&SUITE.replace("1:cpu=6", "1:cpu=106"));
+    // Without preemption, `web` waits for 10 minutes, which is 0.17 % of the time of its band. Evicting costs far more.
+    site.write(
+        "jobs.csv",
+        "id,submit,duration,cpu,priority\nbase,0,14400,100,200\nold,0,7200,6,0\nweb,6600,1800,4,200\n",
+    );
+    let said = site.run(&format!("{RUN} --cases full --brief --scores-only"));
+
+    let never = "shape-fit-2 --preemption never";
+    let runs = site.rows("out/priorities.csv");
+    let delay = numbers(&runs, &[("policy", never), ("band", "production")], "delay_share")[0];
+    assert!(0.001 < delay && delay < 0.005, "{delay}");
+    assert!(line_of(&said, never).contains('†') && !line_of(&said, never).contains('★'), "{said}");
+    assert!(said.contains(&format!("leave production tasks waiting: {never} (full).")), "{said}");
+    assert!(!said.contains("too much production delay"), "{said}");
+
+    let output = site.command("why out --json --policy").arg(never).output().unwrap();
+    let why: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(why["metric"], "delay_share.production");
+}
+
+#[test]
 fn why_names_the_costliest_eviction_and_what_the_winner_did() {
     let site = site_with(SUITE);
     site.run(&format!("{RUN} --cases full"));
@@ -171,6 +194,22 @@ fn a_variant_is_compared_with_its_plain_policy_and_means_show_their_terms() {
         "{terms:?}"
     );
     assert!(site.read("out/index.html").contains("most of this mean: cell:cell.yaml in"));
+}
+
+#[test]
+fn a_latex_table_explains_its_own_marks_and_not_those_of_other_questions() {
+    let site = site_with(SUITE);
+    site.run(&format!("{RUN} --no-why --scores-only --seeds 2"));
+
+    let marks = |name: &str| {
+        let table = site.read(&format!("out/{name}.tex"));
+        ["{*}", "\\dag"].into_iter().filter(|mark| table.contains(mark)).collect::<Vec<_>>()
+    };
+    assert_eq!(marks("capacity-1"), ["{*}"]);
+    assert!(site.read("out/capacity-1.tex").contains("{*} One"));
+    assert!(marks("capacity-1-cases").is_empty());
+    assert_eq!(marks("priorities-full-restarts"), ["\\dag"]);
+    assert!(site.read("out/priorities-full-restarts.tex").contains("production"));
 }
 
 #[test]

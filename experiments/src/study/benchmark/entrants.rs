@@ -28,6 +28,8 @@ pub(super) struct Entrant {
     pub policy: String,
     /// Whether it only chooses machines. The others are whole schedulers, and take part only in replays that are no controls.
     pub is_score: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_queue_hooks: bool,
     pub options: Map,
     /// The only questions in which the entrant takes part, if the suite has added it to these.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -65,10 +67,14 @@ impl Entrant {
     fn named(name: &str, host: &dyn Host) -> anyhow::Result<Self> {
         let (policy, options) = split(name);
         let options = parse_options(options).with_context(|| name.to_owned())?;
+        let has_queue_hooks = has_queue_hooks(policy, host)?;
         Ok(Self {
             name: name.to_owned(),
             policy: policy.to_owned(),
-            is_score: !is_whole_scheduler(policy, host)? && options.is_empty(),
+            is_score: !has_queue_hooks
+                && !policy.ends_with(Options::OPTIMISED)
+                && options.is_empty(),
+            has_queue_hooks,
             options,
             questions: Vec::new(),
         })
@@ -85,8 +91,7 @@ impl Entrant {
 
     /// Whether the entrant decides by itself when a task gets its turn, with an option or with hooks.
     pub(super) fn has_own_queue(&self) -> bool {
-        let has_hooks = !self.is_score && self.name == self.plain_name();
-        has_hooks || self.options.contains_key("queue")
+        self.has_queue_hooks || self.options.contains_key("queue")
     }
 
     /// Returns the name of the policy without options and without the optimizer.
@@ -105,17 +110,18 @@ impl Benchmark {
     }
 }
 
-/// Whether a policy decides more than the machine of a task.
-fn is_whole_scheduler(name: &str, host: &dyn Host) -> anyhow::Result<bool> {
-    let (base, mut is_whole) = (name.strip_suffix(Options::OPTIMISED), false);
+/// Whether a policy has hooks that decide when a task gets its turn.
+fn has_queue_hooks(name: &str, host: &dyn Host) -> anyhow::Result<bool> {
+    let base = name.strip_suffix(Options::OPTIMISED);
+    let mut has_hooks = false;
     host.with_policy(name, true, &mut |custom, _| {
         let policy = custom.map_or_else(|| policy_by_name(base.unwrap_or(name)), Ok)?;
-        is_whole = policy
+        has_hooks = policy
             .hooks()
             .is_some_and(|it| it.first_of(&["admit", "order", "schedule", "timer"]).is_some());
         Ok(Measured::default())
     })?;
-    Ok(is_whole || base.is_some())
+    Ok(has_hooks)
 }
 
 /// Returns the entrants of a benchmark whose cases ask these questions.

@@ -98,38 +98,13 @@ impl<'b> Answers<'b> {
         answers
     }
 
-    /// Adds the contest of the seeds in which all entrants have the measure. A seed without failures has no recovery.
     pub(super) fn add(
         &mut self,
         benchmark: &'b Benchmark,
         measure: &'static str,
-        mut outcomes: Vec<&'b Outcome<'b>>,
+        outcomes: Vec<&'b Outcome<'b>>,
     ) {
-        let lacking = outcomes.iter().filter(|outcome| observe(outcome, measure).is_none());
-        let lacking_seeds: Vec<u32> = lacking.map(|outcome| outcome.part.seed).collect();
-        outcomes.retain(|outcome| !lacking_seeds.contains(&outcome.part.seed));
-        let Some(&Outcome { case, part, .. }) = outcomes.first().copied() else { return };
-
-        let mut standings = Vec::new();
-        for entrant in benchmark.entrants.iter().filter(|entrant| entrant.takes_part(case)) {
-            let own = outcomes.iter().filter(|outcome| outcome.entrant.name == entrant.name);
-            let samples = Samples(own.filter_map(|outcome| observe(outcome, measure)).collect());
-            standings.push(Standing::in_case(entrant, samples));
-        }
-        let by_seed = outcomes.chunk_by(|a, b| a.part.seed == b.part.seed);
-        let bounds = by_seed.filter_map(|outcomes| Some(outcomes[0].found?.bound));
-        self.contests.push(Contest {
-            case,
-            measure,
-            tolerance: if measure == MACHINES { part.tolerance } else { "" },
-            bounds: Samples::exact(bounds.filter(|_| case.role.question == Question::Capacity)),
-            recovery: part.recovery,
-            field: Field {
-                standings,
-                threshold: benchmark.has_thresholds().then(|| threshold_of(measure)),
-            },
-            is_left_out: false,
-        });
+        self.contests.extend(contest_of(benchmark, measure, outcomes));
     }
 
     /// Returns the safety cases in which more of an entrant's CPU waits than the suite tolerates. A task that waits causes no
@@ -166,6 +141,40 @@ impl<'b> Answers<'b> {
             .filter(|contest| contest.case.role.question == question && !contest.case.is_control);
         of_question.filter(|contest| is_wanted(contest)).collect()
     }
+}
+
+/// Returns the contest of the seeds in which all entrants have the measure. A seed without failures has no recovery.
+pub(super) fn contest_of<'b>(
+    benchmark: &'b Benchmark,
+    measure: &'static str,
+    mut outcomes: Vec<&'b Outcome<'b>>,
+) -> Option<Contest<'b>> {
+    let lacking = outcomes.iter().filter(|outcome| observe(outcome, measure).is_none());
+    let lacking_seeds: Vec<u32> = lacking.map(|outcome| outcome.part.seed).collect();
+    outcomes.retain(|outcome| !lacking_seeds.contains(&outcome.part.seed));
+    let &Outcome { case, part, .. } = *outcomes.first()?;
+
+    let mut standings = Vec::new();
+    for entrant in benchmark.entrants.iter().filter(|entrant| entrant.takes_part(case)) {
+        let own = outcomes.iter().filter(|outcome| outcome.entrant.name == entrant.name);
+        let samples = Samples(own.filter_map(|outcome| observe(outcome, measure)).collect());
+        standings.push(Standing::in_case(entrant, samples));
+    }
+    let by_seed = outcomes.chunk_by(|a, b| a.part.seed == b.part.seed);
+    let bounds = by_seed.filter_map(|outcomes| Some(outcomes[0].found?.bound));
+    Some(Contest {
+        case,
+        measure,
+        tolerance: if measure == MACHINES { part.tolerance } else { "" },
+        bounds: Samples::exact(bounds.filter(|_| case.role.question == Question::Capacity)),
+        recovery: part.recovery,
+        field: Field {
+            standings,
+            threshold: benchmark.has_thresholds().then(|| threshold_of(measure)),
+        },
+        is_left_out: false,
+        with_long_waits: Vec::new(),
+    })
 }
 
 pub(super) fn observe(outcome: &Outcome<'_>, measure: &str) -> Option<Observation> {

@@ -317,6 +317,8 @@ pub(super) struct Contest<'b> {
     pub field: Field<'b>,
     /// Whether means over cases leave this one out, because of censored results.
     pub is_left_out: bool,
+    /// In the contest about production's delay, the entrants under which production waits too long; empty in other contests.
+    pub with_long_waits: Vec<String>,
 }
 
 impl Contest<'_> {

@@ -12,7 +12,7 @@ pub(super) mod report;
 use cell::Band;
 use replay::metrics::Unit;
 
-use super::answers::{Answers, Measure};
+use super::answers::{Answers, Measure, contest_of};
 use super::contest::{Contest, Field, Samples, Standing, Verdict};
 use super::summary::field_of;
 use crate::study::benchmark::entrants::{BORG_CONTROLS, NEVER_CONTROL, RANDOM_CONTROL};
@@ -27,6 +27,13 @@ const ALLOWANCE_SHARE: f64 = 0.25;
 /// The smallest allowance, because machine failures alone cause such differences. Our choice.
 const ALLOWANCE_MIN: f64 = 0.005;
 
+/// Tasks that run from the start dilute the delay of those that arrive. Where they make most of the production band, a
+/// scheduler could ignore every arrival within `ALLOWANCE_MIN`. So the band's waiting has a limit of its own.
+const PRODUCTION_WAITING: [&str; 2] = ["cpu_waiting.production", "gpu_waiting.production"];
+
+/// The smallest allowance for waiting. A failure discards work, but production then waits only for a moment. Our choice.
+const WAITING_ALLOWANCE_MIN: f64 = 0.0005;
+
 const fn unranked(key: &'static str, label: &'static str, unit: Unit) -> Measure {
     Measure { key, label, unit, is_harm: false }
 }
@@ -34,9 +41,12 @@ const fn unranked(key: &'static str, label: &'static str, unit: Unit) -> Measure
 pub(super) const DELAY: Measure =
     Measure { key: "delay_share", label: "delay", unit: Unit::Share, is_harm: true };
 
+const PRODUCTION_DELAY: Measure =
+    unranked("delay_share.production", "production delay", Unit::Share);
+
 /// The highest band first. Monitoring is left out, because it is tiny where it occurs.
 const DELAY_OF_BANDS: [Measure; 4] = [
-    unranked("delay_share.production", "production delay", Unit::Share),
+    PRODUCTION_DELAY,
     unranked("delay_share.mid", "mid delay", Unit::Share),
     unranked("delay_share.batch", "batch delay", Unit::Share),
     unranked("delay_share.free", "free delay", Unit::Share),
@@ -89,6 +99,16 @@ impl<'b> Answers<'b> {
         }
 
         let contests = &mut self.contests[first..];
+        if let Some(production) =
+            contests.iter_mut().find(|contest| contest.measure == PRODUCTION_DELAY.key)
+        {
+            production.with_long_waits = PRODUCTION_WAITING
+                .into_iter()
+                .filter_map(|key| contest_of(benchmark, key, outcomes.iter().collect()))
+                .flat_map(|waiting| above_allowance(&waiting.field, WAITING_ALLOWANCE_MIN))
+                .collect();
+        }
+
         let barred: Vec<String> =
             higher_bands(contests.iter()).into_iter().flat_map(neglecting).collect();
         for standing in contests.iter_mut().flat_map(|contest| &mut contest.field.standings) {
@@ -155,15 +175,23 @@ fn borg_control<'f>(field: &'f Field<'_>) -> Option<&'f Standing<'f>> {
     BORG_CONTROLS.iter().find_map(|name| field.named(name))
 }
 
-/// Returns the entrants that do not protect the band of this contest. Up to twice the allowance, the excess has to be
-/// significant, so that chance does not bar an entrant near the limit.
+/// Returns the entrants that do not protect the band of this contest.
 fn neglecting(contest: &Contest<'_>) -> Vec<String> {
-    let field = &contest.field;
+    [with_long_delay(contest), contest.with_long_waits.clone()].concat()
+}
+
+fn with_long_delay(contest: &Contest<'_>) -> Vec<String> {
+    above_allowance(&contest.field, ALLOWANCE_MIN)
+}
+
+/// Returns the entrants that exceed the value of Borg's rule by more than the allowance. Up to twice the allowance, the
+/// excess has to be significant, so that chance does not bar an entrant near the limit.
+fn above_allowance(field: &Field<'_>, allowance_min: f64) -> Vec<String> {
     let (Some(borg), Some(never)) = (borg_control(field), field.named(NEVER_CONTROL)) else {
         return Vec::new();
     };
     let effect = (never.center.value - borg.center.value).abs();
-    let allowance = (ALLOWANCE_SHARE * effect).max(ALLOWANCE_MIN);
+    let allowance = (ALLOWANCE_SHARE * effect).max(allowance_min);
     let limits = Samples::exact(borg.samples.0.iter().map(|sample| sample.value + allowance));
 
     let neglects = |standing: &&Standing<'_>| {

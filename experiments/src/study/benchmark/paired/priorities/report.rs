@@ -3,8 +3,8 @@
 use cell::Band;
 
 use super::{
-    DELAY, DELAY_OF_BANDS, METRICS, Overview, borg_control, find, higher_bands, lost_work,
-    measures, neglecting,
+    DELAY, DELAY_OF_BANDS, METRICS, Overview, PRODUCTION_DELAY, borg_control, find, higher_bands,
+    lost_work, measures, neglecting, with_long_delay,
 };
 use crate::chart::table::Table;
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
@@ -55,7 +55,7 @@ pub(in super::super) fn of_overviews(benchmark: &Benchmark, overviews: &[Overvie
             }));
             if *recovery == Recovery::Restarts {
                 cells.push(Cell::of(lost_work, entrant, false, over_random));
-                cells.push(Cell::of_measure(top_delay, entrant, &DELAY_OF_BANDS[0]));
+                cells.push(Cell::of_measure(top_delay, entrant, &PRODUCTION_DELAY));
             }
         }
         Some(cells).filter(|cells| cells.len() > 1)
@@ -125,17 +125,29 @@ fn entrants_with_cases(
 
 /// Returns the sentences without which the ranking would mislead.
 pub(in super::super) fn caveats(benchmark: &Benchmark, answers: &Answers<'_>) -> Vec<String> {
-    let neglects = |band: &Measure, case: &[&Contest<'_>], entrant: &Entrant| {
-        find(higher_bands(case.iter().copied()).into_iter(), band)
-            .is_some_and(|contest| neglecting(contest).contains(&entrant.name))
+    let offenders = |rule: fn(&Contest<'_>) -> Vec<String>, band, case: &[&Contest<'_>]| {
+        find(higher_bands(case.iter().copied()).into_iter(), band).map(rule).unwrap_or_default()
+    };
+    let neglects = |band, case: &[&Contest<'_>], entrant: &Entrant| {
+        offenders(neglecting, band, case).contains(&entrant.name)
+    };
+    let delays = |band, case: &[&Contest<'_>], entrant: &Entrant| {
+        offenders(with_long_delay, band, case).contains(&entrant.name)
     };
     let barred = DELAY_OF_BANDS.iter().filter_map(|band| {
         listing(
             &format!("† These schedulers cannot win, because they cause too much {}", band.label),
-            entrants_with_cases(benchmark, answers, |case, entrant| neglects(band, case, entrant))
+            entrants_with_cases(benchmark, answers, |case, entrant| delays(band, case, entrant))
                 .into_iter(),
         )
     });
+    let only_waits = |case: &[&Contest<'_>], entrant: &Entrant| {
+        neglects(&PRODUCTION_DELAY, case, entrant) && !delays(&PRODUCTION_DELAY, case, entrant)
+    };
+    let barred = barred.chain(listing(
+        "† These schedulers cannot win, because they leave production tasks waiting",
+        entrants_with_cases(benchmark, answers, only_waits).into_iter(),
+    ));
 
     let starving = DELAY_OF_BANDS.iter().filter_map(|band| {
         let starves = |case: &[&Contest<'_>], entrant: &Entrant| {
