@@ -197,7 +197,7 @@ fn a_variant_is_compared_with_its_plain_policy_and_means_show_their_terms() {
 }
 
 #[test]
-fn a_latex_table_explains_its_own_marks_and_not_those_of_other_questions() {
+fn a_table_or_figure_has_the_marks_and_the_scope_of_its_own_question() {
     let site = site_with(SUITE);
     site.run(&format!("{RUN} --no-why --scores-only --seeds 2"));
 
@@ -210,6 +210,9 @@ fn a_latex_table_explains_its_own_marks_and_not_those_of_other_questions() {
     assert!(marks("capacity-1-cases").is_empty());
     assert_eq!(marks("priorities-full-restarts"), ["\\dag"]);
     assert!(site.read("out/priorities-full-restarts.tex").contains("production"));
+
+    assert!(site.read("out/index.html").contains("2 independent traces and 1 synthetic case"));
+    assert!(site.read("out/delay.svg").contains("1 independent trace and 0 synthetic cases"));
 }
 
 #[test]

@@ -13,9 +13,14 @@ use crate::study::benchmark::method::Question;
 use crate::study::benchmark::runs::Outcome;
 use crate::study::benchmark::scorecard::exceeds_tie;
 
-/// Says what was run, for a table or a figure that stands alone.
-pub(super) fn scope(benchmark: &Benchmark, answers: &Answers<'_>) -> String {
-    let contests = || answers.contests.iter().filter(|contest| !contest.case.is_control);
+/// Says what was run for the questions that a table or a figure shows, so that it can stand alone.
+pub(super) fn scope(
+    benchmark: &Benchmark,
+    answers: &Answers<'_>,
+    is_shown: impl Fn(Question) -> bool,
+) -> String {
+    let cases = || answers.contests.iter().filter(|contest| is_shown(contest.case.role.question));
+    let contests = || cases().filter(|contest| !contest.case.is_control);
     let synthetic = contests().filter(|contest| contest.case.role.source.is_none());
     format!(
         "{}, version {}{}: {} and {}, with {} per case.",

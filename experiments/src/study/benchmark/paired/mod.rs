@@ -233,7 +233,7 @@ pub(super) fn add_files(
     let answers = Answers::of(benchmark, &outcomes);
     let summary = Summary::of(benchmark, method, &answers);
     let exhibits = exhibits(benchmark, &answers, &summary);
-    let scope = findings::scope(benchmark, &answers);
+    let scope = findings::scope(benchmark, &answers, |_| true);
     let headlines = by_trace::headlines(&summary);
     let general_caveats = findings::caveats(benchmark, &outcomes, &answers);
     let priority_caveats = priorities::report::caveats(benchmark, &answers);
@@ -260,9 +260,21 @@ pub(super) fn add_files(
         ]);
     }
     // A table or a figure in a paper has to carry its caveats.
-    let qualified_scope = [std::slice::from_ref(&scope), &general_caveats].concat().join(" ");
+    let priority_scope =
+        findings::scope(benchmark, &answers, |question| question == Question::Priorities);
+    let placement_scope =
+        findings::scope(benchmark, &answers, |question| question != Question::Priorities);
+    let qualified =
+        |scope: &String| [std::slice::from_ref(scope), &general_caveats].concat().join(" ");
     for Exhibit { question, name, table, .. } in &exhibits {
-        let mut sentences = vec![table.note.clone(), qualified_scope.clone()];
+        let scope = match question {
+            None => &scope,
+            Some(Question::Priorities) => &priority_scope,
+            Some(Question::Capacity | Question::Safety | Question::SafeCapacity) => {
+                &placement_scope
+            }
+        };
+        let mut sentences = vec![table.note.clone(), qualified(scope)];
         if matches!(question, None | Some(Question::Priorities)) {
             sentences.extend(priority_caveats.iter().cloned());
         }
@@ -273,9 +285,9 @@ pub(super) fn add_files(
     }
     let files_of =
         |chart: Option<Chart>, name| chart.map(|chart| chart.files(name)).unwrap_or_default();
-    let figure = files_of(summary.trade_off(&qualified_scope), "trade-off");
+    let figure = files_of(summary.trade_off(&qualified(&placement_scope)), "trade-off");
     let priorities_figure =
-        files_of(priorities::report::figure(benchmark, &answers, &scope), "delay");
+        files_of(priorities::report::figure(benchmark, &answers, &priority_scope), "delay");
 
     let legend = legend(benchmark, &summary);
     if benchmark.printing.is_brief {
