@@ -77,18 +77,9 @@ fn waiting_ends_when_it_has_become_pointless() {
     cell.borgcfg(&["wait", "web", "--for", "gone"]).out();
 }
 
-/// Returns a cell that has adopted the newest rules.
-fn newest(machine_count: usize) -> Cell {
-    let cell = Cell::alone().with_machines(machine_count);
-    let grouped = cell.file("probe.txt", &format!("{WEB}group: any\n"));
-    let is_known = || (cell.borgcfg(&["apply", &grouped, "--plan"]).code == Some(0)).then_some(());
-    crate::process::until("the cell knows groups", is_known);
-    cell
-}
-
 #[test]
 fn a_plan_says_what_would_happen_and_is_applied_only_to_the_jobs_that_it_met() {
-    let cell = newest(2);
+    let cell = Cell::alone().with_machines(2);
     let (web, saved) = (cell.file("web.yaml", WEB), cell.file("saved.plan", ""));
     let over_input = cell.borgcfg(&["apply", &web, "--plan", "--out", &web]).failure(2);
     assert!(over_input.contains("would replace the input"), "{over_input}");
@@ -119,7 +110,7 @@ fn a_plan_says_what_would_happen_and_is_applied_only_to_the_jobs_that_it_met() {
 
 #[test]
 fn pruning_kills_what_the_files_lack_but_never_a_whole_group_by_mistake() {
-    let cell = newest(1);
+    let cell = Cell::alone().with_machines(1);
     let [a, b, c] =
         ["a", "b", "c"].map(|it| cell.file(&format!("{it}.yaml"), &WEB.replace("web", it)));
     cell.borgcfg(&["apply", &a, &b, "--group", "shop"]).out();
@@ -135,7 +126,7 @@ fn pruning_kills_what_the_files_lack_but_never_a_whole_group_by_mistake() {
 
 #[test]
 fn the_count_of_a_scaled_job_is_left_to_the_autoscaler() {
-    let cell = newest(1);
+    let cell = Cell::alone().with_machines(1);
     let web = cell.file("web.yaml", &WEB.replace("count: 2", "scale: {min: 2, max: 20, cpu: 50%}"));
     cell.borgcfg(&["apply", &web]).out();
     cell.borgcfg(&["scale", "web", "12"]).out();
@@ -147,7 +138,7 @@ fn the_count_of_a_scaled_job_is_left_to_the_autoscaler() {
 
 #[test]
 fn wrong_services_and_targets_are_named_by_file_line_and_field() {
-    let cell = newest(1);
+    let cell = Cell::alone().with_machines(1);
     let twice = format!(
         "---\n{}container: {{ports: {{a: 0}}}}\nservice: {{name: web}}",
         WEB.replace("web", "b")

@@ -94,8 +94,15 @@ impl Cell {
         Self { folder, at, addresses, masters, machines: None }.ready()
     }
 
+    /// Waits until the cell has adopted the newest rules. A new cell answers before that, and refuses newer fields.
     fn ready(self) -> Self {
-        until("the cell answers", || (self.borgcfg(&["status"]).code == Some(0)).then_some(()));
+        let job =
+            "name: newest\npriority: 0\nlimit: {}\nrun: {command: ['true'], max_running: 1}\n";
+        let file = self.file("newest.yaml", job);
+        until("the cell has the newest rules", || {
+            (self.borgcfg(&["apply", &file, "--plan"]).code == Some(0)).then_some(())
+        });
+        std::fs::remove_file(file).unwrap();
         self
     }
 

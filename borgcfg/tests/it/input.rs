@@ -114,11 +114,7 @@ fn scaling_changes_the_number_of_tasks_alone() {
     cell.borgcfg(&["submit", &example("master/hello.yaml")]).out();
     let spec = || cell.borgcfg(&["status", "hello", "--spec", "--json"]).json();
     let mut before = spec();
-    let said = crate::process::until("the cell has the rules that know scaling", || {
-        Some(cell.borgcfg(&["scale", "hello", "5"]))
-            .filter(|said| said.code == Some(0))
-            .map(|said| said.out)
-    });
+    let said = cell.borgcfg(&["scale", "hello", "5"]).out();
     assert_eq!(said, "hello: from 3 to 5 tasks\n");
     before["count"] = 5.into();
     assert_eq!(spec(), before);

@@ -27,13 +27,6 @@ fn until_it_says(cell: &Cell, words: &[&str], text: &str) {
     until(text, || cell.borgcfg(words).out.contains(text).then_some(()));
 }
 
-/// Waits for the rules that moves need. Scaling needs them too, and changes nothing for a job of `count` tasks.
-fn until_tasks_can_move(cell: &Cell, job: &str, count: u32) {
-    until("the cell has the newest rules", || {
-        (cell.borgcfg(&["scale", job, &count.to_string()]).code == Some(0)).then_some(())
-    });
-}
-
 fn serve(cell: &Cell, user: &str, patience: &str) -> Command {
     let mut command = Command::new(program("optimizer"));
     command.args([
@@ -143,7 +136,6 @@ fn repack_frees_machines_one_task_at_a_time() {
             .out()
             .contains("1 move would free 1 machine")
     );
-    until_tasks_can_move(&cell, "web", 2);
     let machine = |task| {
         cell.borgcfg(&["why", task, "--json"]).json()["machine"].as_str().unwrap().to_owned()
     };
@@ -173,9 +165,7 @@ fn migration_makes_room_once_an_operator_turns_it_on() {
     }
     cell.borgcfg(&["kill", "large"]).out();
     submit(&cell, "whole", 1, 30);
-    until("the cell has the newest rules", || {
-        (cell.borgcfg(&["settings", "migration_moves_per_hour=5"]).code == Some(0)).then_some(())
-    });
+    cell.borgcfg(&["settings", "migration_moves_per_hour=5"]).out();
     let said = cell.borgcfg(&["settings", "migration_moves_per_hour=many"]).failure(2);
     assert!(said.contains("migration_moves_per_hour"), "{said}");
     assert_eq!(cell.borgcfg(&["settings", "--json"]).json()["migration_moves_per_hour"], 5);
@@ -196,7 +186,6 @@ fn repack_mixes_tasks_that_strand_each_other_s_resources() {
     ram["limit"]["ram"] = json!("60GiB");
     submit_job(&cell, &ram);
     cell.borgcfg(&["wait", "ram", "--for", "running"]).out();
-    until_tasks_can_move(&cell, "ram", 2);
     // Stranded before: 126/128 and 30/32 - 8/128. After: twice 67/128 - 15/32.
     let done = cell.borgcfg(&["repack", "--apply", "--free", "stranded"]).out();
     let expected = "made 2 of 2 moves, which freed stranded resources worth 1.75 machines";
@@ -218,7 +207,6 @@ fn repack_fails_if_the_master_refuses_a_move() {
     }
     cell.borgcfg(&["kill", "large"]).out();
     until_it_says(&cell, &["repack", "--plan"], "2 moves would free 2 machines");
-    until_tasks_can_move(&cell, "a", 1);
     let mut command = crate::cell::command(&cell.at, &["repack", "--apply"]);
     let mut repack = Process::start(command.stdout(Stdio::piped()));
     let mut lines = BufReader::new(repack.child.stdout.take().unwrap()).lines().map(Result::unwrap);

@@ -162,6 +162,7 @@ impl Cell {
             folder,
         };
         cell.start_masters();
+        cell.wait_for_newest_rules();
         cell
     }
 
@@ -294,8 +295,8 @@ impl Cell {
         self.send("submit", job);
     }
 
-    /// Waits until the cell has adopted the newest rules.
-    pub(crate) fn wait_for_newest_rules(&self) {
+    /// Waits until the cell has adopted the newest rules. A new cell answers before that, and refuses newer fields.
+    fn wait_for_newest_rules(&self) {
         let file = self.folder.path().join("newest.json");
         let job = r#"{"name": "newest", "priority": 0, "limit": {}, "run": {"command": ["true"], "max_running": 1}}"#;
         std::fs::write(&file, job).unwrap();

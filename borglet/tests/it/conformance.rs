@@ -83,7 +83,6 @@ fn conforms(kind: &Kind) {
     assert!(cause.contains("signal 9") || cause.contains("exit code 137"), "{cause}");
 
     // A task can open its own GPU alone, and finds its standard output, shared memory and the job's files.
-    cell.wait_for_newest_rules();
     let probe = format!(
         "for it in {}; do (exec <$it) 2>/dev/null && echo open; done; echo x >/dev/shm/x; \
          cat /etc/job/a 2>/dev/null; echo [$CUDA_VISIBLE_DEVICES] >/dev/stdout",

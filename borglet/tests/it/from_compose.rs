@@ -31,7 +31,6 @@ fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles
         cell.wait_for_machines();
     };
     add(&mut cell, 0);
-    cell.wait_for_newest_rules();
     enter(&networks, 0);
 
     let folder = cell.folder.path().to_owned();

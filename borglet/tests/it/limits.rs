@@ -10,7 +10,6 @@ fn a_memory_hog_dies_of_it_and_its_neighbour_lives() {
         return;
     }
     let cell = Cell::new(1);
-    cell.wait_for_newest_rules();
     cell.submit(&service("neighbour", 1));
     cell.wait("neighbour", "running");
     let pid = cell.pid("neighbour/0");
@@ -56,7 +55,6 @@ fn a_machine_that_runs_out_of_memory_gives_up_the_lowest_priority() {
     high["name"] = json!("high");
     high["priority"] = json!(200);
     high["run"]["command"] = eat(170);
-    cell.wait_for_newest_rules();
     cell.submit(&low);
     cell.wait_until_it_says("low", "ate");
     cell.submit(&high);

@@ -11,7 +11,6 @@ use crate::host::{Host, MASTER, state};
 /// Adds a machine, starts the service `web` there, and returns the id of its process.
 fn start_service(host: &Host, cell: &mut Cell) -> u64 {
     host.add_machine(cell, &machine_name(), 7300);
-    cell.wait_for_newest_rules();
     cell.submit(&service("web", 1));
     cell.wait("web", "running");
     until("the task has a process", || {

@@ -75,7 +75,6 @@ fn tasks_are_known_after_a_crash_that_lost_their_files() {
     for name in names {
         let mut job = once(name, &["sleep", "infinity"]);
         job["run"]["at_most_once"] = true.into();
-        cell.wait_for_newest_rules();
         cell.submit(&job);
         cell.wait(name, "running");
     }

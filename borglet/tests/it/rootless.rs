@@ -110,7 +110,6 @@ fn a_task_finds_another_by_name_without_root() {
     }
     let group = format!("named-{}", std::process::id());
     let cell = start(&group, &["--task-address", "127.0.0.1"]);
-    cell.wait_for_newest_rules();
     let serve = "cd /tmp; echo found > index.html; exec busybox httpd -f -p 127.0.0.1:$PORT_HTTP";
     let mut web = once("web", &["sh", "-c", serve]);
     web["container"] = serde_json::json!({ "ports": { "http": 0 } });

@@ -36,7 +36,6 @@ fn two_hosts_and_master_on(master: usize) -> Option<(Networks, Cell)> {
         cell.add_machine(&at(host, 7300), &more, networks.inside(host));
     }
     cell.wait_for_machines();
-    cell.wait_for_newest_rules();
     enter(&networks, master);
     Some((networks, cell))
 }
@@ -182,7 +181,6 @@ fn a_served_number_adds_tasks_and_limits_fall_without_a_restart() {
 #[tokio::test]
 async fn a_watcher_gets_the_whole_again_after_a_restore_and_never_goes_back() {
     let cell = Cell::new(0);
-    cell.wait_for_newest_rules();
     let file = cell.folder.path().join("saved.cell").display().to_string();
     cell.submit(&server("old", 1, 0, ""));
     cell.borgcfg(&["checkpoint", "--out", &file]).out();

@@ -65,7 +65,6 @@ fn a_task_above_its_disk_limit_is_killed_and_one_without_limits_is_best_effort()
         return;
     }
     let cell = Cell::new(1);
-    cell.wait_for_newest_rules();
     let mut job = script("fills", "ann", "head -c 8M /dev/zero > /tmp/a; sleep infinity");
     job["limit"] = json!({ "cpu": "100m", "ram": "64MiB", "disk": "4MiB" });
     cell.submit(&job);
@@ -83,7 +82,6 @@ fn wait_passes_over_a_drained_machine_and_top_fails_if_none_answers() {
         return;
     }
     let mut cell = Cell::new(2);
-    cell.wait_for_newest_rules();
     let mut job = service("agent", 1);
     job["run"]["every_machine"] = json!(true);
     cell.submit(&job);

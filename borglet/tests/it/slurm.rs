@@ -27,7 +27,6 @@ impl Lab {
         // Tasks have a `/tmp` and a `/var/tmp` of their own.
         let work = tempfile::Builder::new().prefix("work ").tempdir_in("/var/lib").unwrap();
         fs::set_permissions(work.path(), Permissions::from_mode(0o777)).unwrap();
-        cell.wait_for_newest_rules();
         Self { cell, work }
     }
 

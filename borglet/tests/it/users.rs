@@ -202,7 +202,6 @@ fn run_gives_a_shell_at_a_terminal_and_frees_its_room_at_logout() {
         return;
     }
     let cell = Cell::new(1);
-    cell.wait_for_newest_rules();
     let mut typist = Typist::new();
     let before = typist.settings();
     let mut shell = typist.start(&cell, &["run", "--name", "shell"]);
