@@ -28,6 +28,7 @@ pub(super) struct Entrant {
     pub policy: String,
     /// Whether it only chooses machines. The others are whole schedulers, and take part only in replays that are no controls.
     pub is_score: bool,
+    /// Whether the policy has hooks that decide when a task gets its turn.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_queue_hooks: bool,
     pub options: Map,
