@@ -130,7 +130,9 @@ impl Advisor {
             stage.learn(arrival);
         }
 
-        let advice = catch_unwind(AssertUnwindSafe(|| stage.advise(task, is_offered)));
+        let advice = catch_unwind(AssertUnwindSafe(|| {
+            stage.advising().map(|advising| advising.advise(task, is_offered)).unwrap_or_default()
+        }));
         self.decision_count += 1;
         self.learned = learns.then(|| stage.save().pass?.learner).flatten();
         self.occupancy = stage.run(&[]).end.into_rooms();

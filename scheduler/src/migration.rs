@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{Bytes, GpuRequest, JobId, JobKind, MilliCpu, TaskId};
 
 use crate::score::inverse;
-use crate::stage::Place;
+use crate::stage::Planner;
 use crate::state::feasible::HardRules;
 use crate::state::job_state::{JobState, has_own_rules};
 use crate::state::snapshot::{Gpus, Placement, Snapshot};
@@ -87,8 +87,8 @@ impl Room {
     }
 }
 
-struct Planner<'p, 'c> {
-    placer: &'p mut dyn Place<'c>,
+struct Mover<'p, 'c> {
+    placer: &'p mut dyn Planner<'c>,
     limits: MoveLimits<'p>,
     is_open: &'p dyn Fn(TaskId, usize) -> bool,
     now_ms: u64,
@@ -101,7 +101,7 @@ struct Planner<'p, 'c> {
 
 /// Plans moves for waiting tasks, each alone or with its gang. `is_open` says whether a task may be put on a row.
 pub(crate) fn plan<'t>(
-    placer: &mut dyn Place<'_>,
+    placer: &mut dyn Planner<'_>,
     groups: impl Iterator<Item = &'t [TaskId]>,
     limits: MoveLimits<'_>,
     is_open: &dyn Fn(TaskId, usize) -> bool,
@@ -109,14 +109,14 @@ pub(crate) fn plan<'t>(
 ) -> Vec<Clearing> {
     let [cpu, ram, disk, gpu] = placer.snapshot().mean_capacity().map(inverse);
     let per_unit = [cpu, ram, disk, gpu, cpu, ram];
-    let mut planner =
-        Planner { placer, limits, is_open, now_ms, per_unit, log: Vec::new(), rooms: None };
+    let mut mover =
+        Mover { placer, limits, is_open, now_ms, per_unit, log: Vec::new(), rooms: None };
     let (mut plan, mut failed, mut failure_count) = (Vec::new(), BTreeSet::new(), 0);
     for tasks in groups {
-        if failure_count == FAILURE_COUNT_MAX || planner.moves().count() >= limits.move_count_max {
+        if failure_count == FAILURE_COUNT_MAX || mover.moves().count() >= limits.move_count_max {
             break;
         }
-        let (snapshot, first) = (planner.placer.snapshot(), tasks[0]);
+        let (snapshot, first) = (mover.placer.snapshot(), tasks[0]);
         let job = snapshot.cell.job(first.job);
         let has_rules =
             has_own_rules(job) || !job.constraints.is_empty() || snapshot.cluster.is_some();
@@ -124,8 +124,8 @@ pub(crate) fn plan<'t>(
         if job.kind != JobKind::Job || job.alloc_set.is_some() || failed.contains(&kind) {
             continue;
         }
-        if planner.has_room_in_all(tasks) {
-            if let Some(clearing) = planner.clear_for(tasks) {
+        if mover.has_room_in_all(tasks) {
+            if let Some(clearing) = mover.clear_for(tasks) {
                 plan.push(clearing);
                 continue;
             }
@@ -133,11 +133,11 @@ pub(crate) fn plan<'t>(
         }
         failed.insert(kind);
     }
-    planner.undo_to(0);
+    mover.undo_to(0);
     plan
 }
 
-impl Planner<'_, '_> {
+impl Mover<'_, '_> {
     fn moves(&self) -> impl Iterator<Item = TaskId> {
         self.log.iter().filter(|it| it.1.is_some()).map(|it| it.0)
     }
@@ -181,9 +181,11 @@ impl Planner<'_, '_> {
         }
         for (task, (at, charge)) in undone.into_iter().filter_map(|it| Some((it.0, it.1?))) {
             self.put(task, at);
-            if self.placer.snapshot().charged(task) != charge {
+            if self.placer.snapshot().charged(task) != charge
+                && let Some(reclaiming) = self.placer.reclaiming()
+            {
                 let [cpu, ram, ..] = charge.map(i64::unsigned_abs);
-                self.placer.reserve(task, MilliCpu(cpu), Bytes(ram));
+                reclaiming.reserve(task, MilliCpu(cpu), Bytes(ram));
             }
         }
     }

@@ -24,10 +24,11 @@ pub fn explain_choice(
     options: &PassOptions<'_>,
     task: TaskId,
 ) -> Vec<String> {
-    match options.policy.abilities().learns {
-        true => options.begin(snapshot.clone()).0.explain(queue, task),
-        false => Vec::new(),
+    if !options.policy.abilities().learns {
+        return Vec::new();
     }
+    let (mut stage, _) = options.begin(snapshot.clone());
+    stage.advising().map_or(Vec::new(), |advising| advising.explain(queue, task))
 }
 
 /// The reasons why a task has no place.

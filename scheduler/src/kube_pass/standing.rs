@@ -12,8 +12,8 @@ use crate::kube::queue::Event;
 use crate::random::mix;
 use crate::speed::Speed;
 use crate::stage::{
-    Advice, Assignment, Filters, Place, Plan, Queue, QueueOrder, Renamed, SavedPlace, ScoredRow,
-    Settings, Step,
+    Advice, Advising, Assignment, Filters, KubeSettings, Place, Plan, Planner, Queue, QueueOrder,
+    RecordedCluster, Renamed, SavedPlace, ScoredRow, Settings, Step, Turns,
 };
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -80,35 +80,6 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         super::run(self.world, tasks, &self.options)
     }
 
-    fn advise(&mut self, task: TaskId, is_offered: &[bool]) -> Advice {
-        let pod = self.world.pod(task);
-        let World { scheduler, extensions: stages, snapshot, task_of, .. } = &mut self.world;
-        let mut totals = scheduler.totals(pod);
-        let feasible_count = totals.len();
-        let cluster = scheduler.cluster();
-        totals.retain(|&(node, _)| is_offered[cluster.source(node)]);
-
-        let scored = Attempt { stages, snapshot, task_of, task }.scored(cluster, totals);
-        let scores = scored
-            .into_iter()
-            .map(|ScoredNode { node, score }| ScoredRow { row: cluster.source(node), score });
-        let (_, decision_count) = scheduler.position();
-        let draw = mix(mix(self.options.seed) ^ decision_count);
-        Advice::of(scores.collect(), feasible_count, |row| mix(draw ^ row as u64))
-    }
-
-    fn stay(&mut self) {
-        self.world.is_standing = true;
-        self.world.scheduler.stay();
-        if self.options.order.is_some() || self.options.is_by_submission {
-            self.sort_by(QueueOrder::Fifo);
-        }
-    }
-
-    fn take_turns(&mut self) {
-        self.sort_by(QueueOrder::RoundRobin);
-    }
-
     fn refused(&self) -> Vec<TaskId> {
         let mut tasks = self.refused.clone();
         tasks.retain(|&task| self.world.snapshot.placement(task).is_none());
@@ -120,24 +91,6 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn keep_victims_out(&mut self) -> bool {
         self.world.requeues = false;
         true
-    }
-
-    fn follow_master(&mut self) {
-        (self.world.requeues, self.options.is_by_submission) = (false, true);
-        self.sort_by(self.options.queue);
-    }
-
-    fn submit_in_turn(&mut self, task: TaskId, turn: u64, now_ms: u64) {
-        self.turns.insert(task, turn);
-        self.submit(task, now_ms);
-    }
-
-    fn speed(&self) -> Speed {
-        self.options.speed
-    }
-
-    fn lift_pod_limit(&mut self) {
-        self.world.scheduler.lift_pod_limit();
     }
 
     fn filters(&self) -> &dyn Filters {
@@ -176,25 +129,12 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         self.world.set_open(row, is_open, now_ms);
     }
 
-    fn set_present(&mut self, row: usize, is_present: bool, now_ms: u64) {
-        self.world.snapshot.set_present(row, is_present);
-        self.world.scheduler.set_present(self.world.node(row), is_present, now_ms);
-    }
-
-    fn set_disruptions_allowed(&mut self, allowed: Vec<i64>) {
-        self.world.snapshot.set_disruptions_allowed(allowed);
-    }
-
     fn save(&self) -> SavedPlace {
         let (start, decision_count) = self.world.scheduler.position();
         let kube = self.world.save(&self.gone);
         let waiting: Vec<TaskId> = kube.queue.iter().map(|it| kube.tasks[it.pod]).collect();
         let turns = waiting.iter().filter_map(|it| Some((*it, *self.turns.get(it)?))).collect();
         SavedPlace { waiting, turns, start, decision_count, pass: None, kube: Some(kube) }
-    }
-
-    fn prepare(&mut self, saved: &SavedPlace, renamed: Renamed<'_>) {
-        saved.kube.iter().for_each(|kube| drop(self.world.pods_of(kube, renamed)));
     }
 
     fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
@@ -206,14 +146,6 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
                 saved.waiting.into_iter().filter_map(renamed).for_each(|it| self.submit(it, now_ms))
             }
         }
-    }
-
-    /// The queue hears of a running pod that was resized as of one that has left.
-    fn resized(&mut self, task: TaskId, now_ms: u64) {
-        let pod = self.world.pod(task);
-        let &PodState { node, template, .. } = self.world.scheduler.cluster().pod(pod);
-        self.gone.extend(node.map(|node| (node, template)));
-        self.world.scheduler.release(pod, now_ms);
     }
 
     fn wakes_at_ms(&self) -> Option<u64> {
@@ -260,6 +192,28 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         steps
     }
 
+    fn planner(&mut self) -> Option<&mut dyn Planner<'c>> {
+        Some(self)
+    }
+
+    fn advising(&mut self) -> Option<&mut dyn Advising> {
+        Some(self)
+    }
+
+    fn turns(&mut self) -> Option<&mut dyn Turns> {
+        Some(self)
+    }
+
+    fn recorded_cluster(&mut self) -> Option<&mut dyn RecordedCluster> {
+        Some(self)
+    }
+
+    fn kube_settings(&mut self) -> Option<&mut dyn KubeSettings> {
+        Some(self)
+    }
+}
+
+impl<'c> Planner<'c> for Standing<'_, 'c> {
     fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
         let order = self.sorts.unwrap_or(QueueOrder::Fifo);
         let (mut queue, mut plan) = (Queue::new(self.snapshot().cell, tasks, order), Vec::new());
@@ -298,5 +252,81 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
                 }
             }
         }
+    }
+
+    /// The queue hears of a running pod that was resized as of one that has left.
+    fn resized(&mut self, task: TaskId, now_ms: u64) {
+        let pod = self.world.pod(task);
+        let &PodState { node, template, .. } = self.world.scheduler.cluster().pod(pod);
+        self.gone.extend(node.map(|node| (node, template)));
+        self.world.scheduler.release(pod, now_ms);
+    }
+
+    fn speed(&self) -> Speed {
+        self.options.speed
+    }
+}
+
+impl Advising for Standing<'_, '_> {
+    fn advise(&mut self, task: TaskId, is_offered: &[bool]) -> Advice {
+        let pod = self.world.pod(task);
+        let World { scheduler, extensions: stages, snapshot, task_of, .. } = &mut self.world;
+        let mut totals = scheduler.totals(pod);
+        let feasible_count = totals.len();
+        let cluster = scheduler.cluster();
+        totals.retain(|&(node, _)| is_offered[cluster.source(node)]);
+
+        let scored = Attempt { stages, snapshot, task_of, task }.scored(cluster, totals);
+        let scores = scored
+            .into_iter()
+            .map(|ScoredNode { node, score }| ScoredRow { row: cluster.source(node), score });
+        let (_, decision_count) = scheduler.position();
+        let draw = mix(mix(self.options.seed) ^ decision_count);
+        Advice::of(scores.collect(), feasible_count, |row| mix(draw ^ row as u64))
+    }
+}
+
+impl Turns for Standing<'_, '_> {
+    fn follow_master(&mut self) {
+        (self.world.requeues, self.options.is_by_submission) = (false, true);
+        self.sort_by(self.options.queue);
+    }
+
+    fn submit_in_turn(&mut self, task: TaskId, turn: u64, now_ms: u64) {
+        self.turns.insert(task, turn);
+        self.submit(task, now_ms);
+    }
+}
+
+impl RecordedCluster for Standing<'_, '_> {
+    fn set_present(&mut self, row: usize, is_present: bool, now_ms: u64) {
+        self.world.snapshot.set_present(row, is_present);
+        self.world.scheduler.set_present(self.world.node(row), is_present, now_ms);
+    }
+
+    fn set_disruptions_allowed(&mut self, allowed: Vec<i64>) {
+        self.world.snapshot.set_disruptions_allowed(allowed);
+    }
+}
+
+impl KubeSettings for Standing<'_, '_> {
+    fn stay(&mut self) {
+        self.world.is_standing = true;
+        self.world.scheduler.stay();
+        if self.options.order.is_some() || self.options.is_by_submission {
+            self.sort_by(QueueOrder::Fifo);
+        }
+    }
+
+    fn take_turns(&mut self) {
+        self.sort_by(QueueOrder::RoundRobin);
+    }
+
+    fn lift_pod_limit(&mut self) {
+        self.world.scheduler.lift_pod_limit();
+    }
+
+    fn prepare(&mut self, saved: &SavedPlace, renamed: Renamed<'_>) {
+        saved.kube.iter().for_each(|kube| drop(self.world.pods_of(kube, renamed)));
     }
 }

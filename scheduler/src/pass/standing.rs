@@ -10,7 +10,10 @@ use super::desk::Desk;
 use super::{Decisions, Examine, Pass};
 use crate::score::judge::Asked;
 use crate::speed::Speed;
-use crate::stage::{Advice, Assignment, Place, Plan, Renamed, SavedPass, SavedPlace, Step};
+use crate::stage::{
+    Advice, Advising, Assignment, Place, Plan, Planner, Reclaiming, RecordedCluster, Renamed,
+    SavedPass, SavedPlace, Step, Turns,
+};
 use crate::state::feasible;
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -68,16 +71,6 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         Plan { assignments, pending, is_complete, end: self.pass.snapshot }
     }
 
-    fn explain(mut self: Box<Self>, tasks: &[TaskId], task: TaskId) -> Vec<String> {
-        self.pass.explained = Some((task, Vec::new()));
-        self.decide_once(tasks);
-        self.pass.explained.take().map(|it| it.1).unwrap_or_default()
-    }
-
-    fn advise(&mut self, task: TaskId, is_offered: &[bool]) -> Advice {
-        self.pass.advise(task, is_offered)
-    }
-
     fn learn(&mut self, task: TaskId) {
         self.pass.learn(task);
     }
@@ -89,21 +82,6 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn submit(&mut self, task: TaskId, now_ms: u64) {
         self.turn_count += 1;
         self.submit_in_turn(task, self.turn_count, now_ms);
-    }
-
-    fn follow_master(&mut self) {
-        (self.pass.requeues, self.turn_count) = (false, FIRST_OWN_TURN);
-    }
-
-    fn submit_in_turn(&mut self, task: TaskId, turn: u64, _now_ms: u64) {
-        self.waiting.insert(turn, task);
-        self.turn_of.insert(task, turn);
-        // A victim is submitted after the pass, in which it may have found a place already.
-        let waits = self.pass.traits.learns && self.pass.snapshot.placement(task).is_none();
-        self.pass.learn_waiting(task, waits);
-        if self.has_backlog == Some(true) {
-            self.pass.set_waiting(turn, task, true);
-        }
     }
 
     fn withdraw(&mut self, task: TaskId) {
@@ -138,15 +116,6 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
             pass.snapshot.close(row);
         }
         pass.changed(row);
-    }
-
-    fn set_present(&mut self, row: usize, is_present: bool, _now_ms: u64) {
-        self.pass.snapshot.set_present(row, is_present);
-        self.pass.forget_domains();
-    }
-
-    fn set_disruptions_allowed(&mut self, allowed: Vec<i64>) {
-        self.pass.snapshot.set_disruptions_allowed(allowed);
     }
 
     fn pass(&mut self, now_ms: u64) -> Vec<Step> {
@@ -207,24 +176,8 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         }
     }
 
-    fn resized(&mut self, _task: TaskId, _now_ms: u64) {
-        self.pass.shuffle.forget_failures();
-    }
-
     fn waiting(&self) -> Vec<TaskId> {
         self.waiting.values().copied().collect()
-    }
-
-    fn speed(&self) -> Speed {
-        self.pass.options.speed
-    }
-
-    fn draws(&self) -> bool {
-        self.pass.draws()
-    }
-
-    fn shuffle_independently(&mut self) {
-        self.pass.shuffle.is_restored |= self.has_backlog.is_none();
     }
 
     fn take_held_back(&mut self) -> Vec<TaskId> {
@@ -237,9 +190,50 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         true
     }
 
-    fn renew_budgets(&mut self) {
+    fn planner(&mut self) -> Option<&mut dyn Planner<'c>> {
+        Some(self)
+    }
+
+    fn advising(&mut self) -> Option<&mut dyn Advising> {
+        Some(self)
+    }
+
+    fn reclaiming(&mut self) -> Option<&mut dyn Reclaiming> {
+        Some(self)
+    }
+
+    fn turns(&mut self) -> Option<&mut dyn Turns> {
+        Some(self)
+    }
+
+    fn recorded_cluster(&mut self) -> Option<&mut dyn RecordedCluster> {
+        Some(self)
+    }
+}
+
+impl<'c> Planner<'c> for Standing<'_, 'c> {
+    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
         self.stand();
-        self.pass.renew_budgets();
+        let pass = &mut self.pass;
+        pass.preempts = false;
+        let assignments = pass.decide_again(Some(tasks)).assignments;
+        pass.preempts = true;
+        for assignment in assignments.iter().rev() {
+            pass.remove(assignment.task);
+        }
+        // What was hopeless without victims may not be with them.
+        pass.news_count += 1;
+        assignments
+    }
+
+    fn admits(&mut self, task: TaskId, Placement { row, gpu_devices }: Placement) -> bool {
+        let pass = &mut self.pass;
+        let class = pass.class_of(task);
+        pass.follow_job(class, task);
+        let class = &pass.classes.all[class];
+        pass.obeys_rules(class, row)
+            && feasible::fits(&pass.snapshot, &class.demand, row)
+            && pass.snapshot.gpus(row).fits_on(gpu_devices, class.demand.gpu)
     }
 
     fn place_one(
@@ -263,10 +257,41 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         assignments.first().map(|it| it.row)
     }
 
-    fn reclaims(&self) -> bool {
-        true
+    fn renew_budgets(&mut self) {
+        self.stand();
+        self.pass.renew_budgets();
     }
 
+    fn resized(&mut self, _task: TaskId, _now_ms: u64) {
+        self.pass.shuffle.forget_failures();
+    }
+
+    fn speed(&self) -> Speed {
+        self.pass.options.speed
+    }
+
+    fn draws(&self) -> bool {
+        self.pass.draws()
+    }
+
+    fn shuffle_independently(&mut self) {
+        self.pass.shuffle.is_restored |= self.has_backlog.is_none();
+    }
+}
+
+impl Advising for Standing<'_, '_> {
+    fn advise(&mut self, task: TaskId, is_offered: &[bool]) -> Advice {
+        self.pass.advise(task, is_offered)
+    }
+
+    fn explain(&mut self, tasks: &[TaskId], task: TaskId) -> Vec<String> {
+        self.pass.explained = Some((task, Vec::new()));
+        self.decide_once(tasks);
+        self.pass.explained.take().map(|it| it.1).unwrap_or_default()
+    }
+}
+
+impl Reclaiming for Standing<'_, '_> {
     fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes) {
         let pass = &mut self.pass;
         let row = pass.snapshot.placement(task).expect("the task has a place").row;
@@ -275,29 +300,33 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         pass.freed.push(row);
         pass.changed(row);
     }
+}
 
-    fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
-        self.stand();
-        let pass = &mut self.pass;
-        pass.preempts = false;
-        let assignments = pass.decide_again(Some(tasks)).assignments;
-        pass.preempts = true;
-        for assignment in assignments.iter().rev() {
-            pass.remove(assignment.task);
-        }
-        // What was hopeless without victims may not be with them.
-        pass.news_count += 1;
-        assignments
+impl Turns for Standing<'_, '_> {
+    fn follow_master(&mut self) {
+        (self.pass.requeues, self.turn_count) = (false, FIRST_OWN_TURN);
     }
 
-    fn admits(&mut self, task: TaskId, Placement { row, gpu_devices }: Placement) -> bool {
-        let pass = &mut self.pass;
-        let class = pass.class_of(task);
-        pass.follow_job(class, task);
-        let class = &pass.classes.all[class];
-        pass.obeys_rules(class, row)
-            && feasible::fits(&pass.snapshot, &class.demand, row)
-            && pass.snapshot.gpus(row).fits_on(gpu_devices, class.demand.gpu)
+    fn submit_in_turn(&mut self, task: TaskId, turn: u64, _now_ms: u64) {
+        self.waiting.insert(turn, task);
+        self.turn_of.insert(task, turn);
+        // A victim is submitted after the pass, in which it may have found a place already.
+        let waits = self.pass.traits.learns && self.pass.snapshot.placement(task).is_none();
+        self.pass.learn_waiting(task, waits);
+        if self.has_backlog == Some(true) {
+            self.pass.set_waiting(turn, task, true);
+        }
+    }
+}
+
+impl RecordedCluster for Standing<'_, '_> {
+    fn set_present(&mut self, row: usize, is_present: bool, _now_ms: u64) {
+        self.pass.snapshot.set_present(row, is_present);
+        self.pass.forget_domains();
+    }
+
+    fn set_disruptions_allowed(&mut self, allowed: Vec<i64>) {
+        self.pass.snapshot.set_disruptions_allowed(allowed);
     }
 }
 

@@ -6,7 +6,7 @@ use cell::TaskId;
 
 use super::Round;
 use super::jobs::{JobQueue, Queued};
-use crate::stage::{Place, Step};
+use crate::stage::{Planner, Step};
 
 /// Number of jobs that get an expected start. Each takes a search through the calendar. Slurm's default is 500 too.
 const PLANNED_COUNT_MAX: usize = 500;
@@ -43,7 +43,7 @@ pub struct Forecast {
 
 impl JobQueue {
     /// Makes a pass, and then plans all jobs that are left. That spoils the queue.
-    pub(crate) fn forecast(mut self, placer: &mut dyn Place<'_>) -> Vec<Forecast> {
+    pub(crate) fn forecast(mut self, placer: &mut dyn Planner<'_>) -> Vec<Forecast> {
         let (mut steps, mut all, mut planned_count) = (Vec::new(), Vec::new(), 0);
         self.visit(placer, &mut steps, |discipline, round| {
             let known = round.steps.len();

@@ -18,7 +18,7 @@ use cell::{Cell, Constraint, JobId, Priority, TaskId, UserId};
 use super::calendar::{Calendar, Reservation};
 use super::fit::{Room, Shape, plus, times};
 use super::{Discipline, Round, Schedule, Ticket};
-use crate::stage::{Place, Step, Victims};
+use crate::stage::{Planner, Step, Victims};
 use crate::state::accounting::Accounting;
 use crate::state::job_state::has_own_rules;
 use crate::state::snapshot::Snapshot;
@@ -350,7 +350,7 @@ impl JobQueue {
     }
 
     /// Lets the discipline go through all queues.
-    pub(crate) fn pass(&mut self, placer: &mut dyn Place<'_>, steps: &mut Vec<Step>) {
+    pub(crate) fn pass(&mut self, placer: &mut dyn Planner<'_>, steps: &mut Vec<Step>) {
         match self.schedule.clone() {
             Some(own) => self.visit(placer, steps, |_, round| own.schedule(round)),
             None if self.takes_turns => self.visit(placer, steps, |_, round| {
@@ -362,7 +362,7 @@ impl JobQueue {
 
     pub(super) fn visit(
         &mut self,
-        placer: &mut dyn Place<'_>,
+        placer: &mut dyn Planner<'_>,
         steps: &mut Vec<Step>,
         mut visit: impl FnMut(&mut dyn Discipline, &mut Round<'_, '_, '_>),
     ) {
@@ -593,7 +593,7 @@ impl JobQueue {
     fn group(
         &mut self,
         discipline: &dyn Discipline,
-        placer: &mut dyn Place<'_>,
+        placer: &mut dyn Planner<'_>,
         steps: &mut Vec<Step>,
     ) {
         while let Some(task) = self.loose.pop_first() {

@@ -10,14 +10,14 @@ use super::calendar::View;
 use super::fit::{Room, capacity, open_rows, plus};
 use super::jobs::{JobQueue, Level, LevelKey, Queued};
 use super::{QueueSettings, Schedule, Ticket};
-use crate::stage::{LargestFirst, Place, Step};
+use crate::stage::{LargestFirst, Planner, Step};
 use crate::state::snapshot::Snapshot;
 
 /// The jobs of one priority in one partition, and what a discipline may do with them. Whatever it does, gangs stay
 /// whole, tasks fit, and no start delays a reservation.
 pub struct Round<'r, 'a, 'c> {
     pub(super) queue: &'r mut JobQueue,
-    pub(super) placer: &'r mut (dyn Place<'c> + 'a),
+    pub(super) placer: &'r mut (dyn Planner<'c> + 'a),
     pub(super) steps: &'r mut Vec<Step>,
     pub(super) key: LevelKey,
     pub(super) view: View,
@@ -50,7 +50,7 @@ impl std::fmt::Debug for Round<'_, '_, '_> {
 impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
     pub(super) fn new(
         queue: &'r mut JobQueue,
-        placer: &'r mut (dyn Place<'c> + 'a),
+        placer: &'r mut (dyn Planner<'c> + 'a),
         steps: &'r mut Vec<Step>,
         key: LevelKey,
         is_blocked: bool,

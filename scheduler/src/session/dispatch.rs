@@ -56,7 +56,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             .filter(|row| !snapshot.is_closed(*row) && !rows.contains(row))
             .collect();
         others.iter().for_each(|&row| self.placer.set_open(row, false, self.now_ms));
-        let plan = self.placer.plan(tasks);
+        let plan = self.planner().plan(tasks);
         others.iter().for_each(|&row| self.placer.set_open(row, true, self.now_ms));
         plan
     }
@@ -108,12 +108,12 @@ impl<'a, 'c: 'a> Planner<'c> for Session<'a, 'c> {
 
     fn plan(&mut self, tasks: &[TaskId], rack: Option<Rack>) -> Vec<Assignment> {
         let Some(rack) = rack else {
-            let greedy = self.placer.plan(tasks);
+            let greedy = self.planner().plan(tasks);
             let better = self.improve.as_mut().and_then(|it| it.plan(tasks, &greedy));
             return better.filter(|it| self.admits_all(it)).unwrap_or(greedy);
         };
         if tasks.len() < 2 {
-            return self.placer.plan(tasks);
+            return self.planner().plan(tasks);
         }
 
         // Racks are chosen by their free room alone, so the policy's filters may still refuse them.
@@ -126,7 +126,7 @@ impl<'a, 'c: 'a> Planner<'c> for Session<'a, 'c> {
             refused_rows.extend(rows);
         }
         if rack == Rack::Preferred && !refused_rows.is_empty() {
-            self.placer.plan(tasks)
+            self.planner().plan(tasks)
         } else {
             Vec::new()
         }

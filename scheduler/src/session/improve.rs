@@ -54,7 +54,11 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Whether the policy's hard rules allow all these places together. This is unstable.
     #[doc(hidden)]
     pub fn admits_all(&mut self, plan: &[Assignment]) -> bool {
-        let (placer, now_ms) = (&mut self.placer, self.now_ms);
+        if plan.is_empty() {
+            return true;
+        }
+        let now_ms = self.now_ms;
+        let placer = self.planner();
         let place = |it: &Assignment| Some((it.task, placer.snapshot().placement(it.task)?));
         let before: Vec<_> = plan.iter().filter_map(place).collect();
         before.iter().for_each(|it| drop(placer.remove(it.0)));

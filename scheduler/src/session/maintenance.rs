@@ -60,7 +60,8 @@ impl Session<'_, '_> {
         let jobs = self.jobs.as_deref();
         let groups = tasks.chunks(1).chain(jobs.into_iter().flat_map(JobQueue::refused_gangs));
         let is_open = |task, row| jobs.is_none_or(|it| it.leaves_open(task, row));
-        migration::plan(&mut *self.placer, groups, limits, &is_open, self.now_ms)
+        let Some(planner) = self.placer.planner() else { return Vec::new() };
+        migration::plan(planner, groups, limits, &is_open, self.now_ms)
     }
 
     /// Tells what all jobs have used in a window of five minutes, and returns the sizes that they should have.

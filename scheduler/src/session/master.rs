@@ -47,7 +47,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// that a pass leaves without a place.
     pub fn follow_master(&mut self) {
         self.master = Some(MasterRules::default());
-        self.placer.follow_master();
+        if let Some(turns) = self.placer.turns() {
+            turns.follow_master();
+        }
         self.jobs.iter_mut().for_each(|jobs| jobs.follow_master());
     }
 
@@ -74,8 +76,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Adds an admitted task to the queue of single tasks.
     pub(super) fn join_queue(&mut self, task: TaskId, now_ms: u64) {
-        match self.master.as_ref().and_then(|it| it.turns.get(&task).copied()) {
-            Some(turn) => self.placer.submit_in_turn(task, turn, now_ms),
+        let turn = self.master.as_ref().and_then(|master| master.turns.get(&task).copied());
+        match turn.zip(self.placer.turns()) {
+            Some((turn, turns)) => turns.submit_in_turn(task, turn, now_ms),
             None => self.placer.submit(task, now_ms),
         }
     }

@@ -30,13 +30,14 @@ use self::unlimited::Unlimited;
 use crate::policy::{Additions, PassOptions, Stages};
 use crate::provision::NeedCache;
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
-use crate::stage::{Assignment, Event, Place, Preemption, Step};
+use crate::stage::{Assignment, Event, Place, Planner, Preemption, Step};
 use crate::state::snapshot::{Placement, Snapshot};
 use crate::state::view::View;
 
 /// A scheduler with its queue and its view of the cell.
 pub struct Session<'a, 'c> {
     placer: Box<dyn Place<'c> + 'a>,
+    reclaims: bool,
     stages: Stages,
     improve: Option<Box<dyn Improve<'c> + 'a>>,
     jobs: Option<Box<JobQueue>>,
@@ -63,12 +64,15 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     #[must_use]
     pub fn new(snapshot: Snapshot<'c>, options: &'a PassOptions<'a>) -> Self {
         let (mut placer, stages) = options.begin(snapshot);
-        placer.stay();
+        if let Some(settings) = placer.kube_settings() {
+            settings.stay();
+        }
         Self::of(placer, stages)
     }
 
-    fn of(placer: Box<dyn Place<'c> + 'a>, stages: Stages) -> Self {
+    fn of(mut placer: Box<dyn Place<'c> + 'a>, stages: Stages) -> Self {
         Self {
+            reclaims: placer.reclaiming().is_some(),
             placer,
             stages,
             events: Vec::new(),
@@ -95,7 +99,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         self.stages.add(additions, self.placer.snapshot());
         self.jobs.iter_mut().for_each(|jobs| jobs.migrates = additions.migrates);
         if additions.takes_turns {
-            self.placer.take_turns();
+            if let Some(settings) = self.placer.kube_settings() {
+                settings.take_turns();
+            }
             self.jobs.iter_mut().for_each(|jobs| jobs.takes_turns = true);
         }
     }
@@ -116,7 +122,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Lets the nodes of a Kubernetes policy hold any number of pods, for tasks that stand for processors.
     pub fn lift_pod_limit(&mut self) {
-        self.placer.lift_pod_limit();
+        if let Some(settings) = self.placer.kube_settings() {
+            settings.lift_pod_limit();
+        }
     }
 
     /// Gives the session a batch queue, whose running tasks must be in the snapshot. If there is always room, nothing
@@ -144,7 +152,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Ends the session, and says for each job in its batch queue why it waits, in the order of the queues.
     #[must_use]
     pub fn forecast(mut self) -> Vec<Forecast> {
-        self.jobs.map_or(Vec::new(), |jobs| jobs.forecast(&mut *self.placer))
+        self.jobs
+            .zip(self.placer.planner())
+            .map_or(Vec::new(), |(jobs, planner)| jobs.forecast(planner))
     }
 
     /// Tells the batch queue the time of the changes that follow.
@@ -175,7 +185,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// that hopeless ones can be skipped. With a long queue that is many times as fast, but the same
     /// seed gives other, equally random choices. Has to be called before the first pass.
     pub fn shuffle_independently(&mut self) {
-        self.placer.shuffle_independently();
+        if let Some(planner) = self.placer.planner() {
+            planner.shuffle_independently();
+        }
     }
 
     /// Returns the hosts and what is on them.
@@ -254,7 +266,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// requests stay as they are.
     #[must_use]
     pub fn reclaims(&self) -> bool {
-        self.placer.reclaims()
+        self.reclaims
     }
 
     /// Charges a placed task as much as it is expected to use, if the session
@@ -263,8 +275,8 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// If the task has no place.
     pub fn reserve(&mut self, task: TaskId, cpu: MilliCpu, ram: Bytes) {
-        if self.reclaims() {
-            self.placer.reserve(task, cpu, ram);
+        if let Some(reclaiming) = self.placer.reclaiming() {
+            reclaiming.reserve(task, cpu, ram);
             self.jobs.iter_mut().for_each(|jobs| jobs.refresh(self.placer.snapshot(), task));
             self.changed(task);
         }
@@ -305,7 +317,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// Under a real kube-scheduler, and if there is always room.
     pub fn plan(&mut self, tasks: &[TaskId]) -> Vec<Assignment> {
-        self.placer.plan(tasks)
+        self.planner().plan(tasks)
     }
 
     /// Returns whether a task without a place could have this one now, by room and all hard rules.
@@ -313,7 +325,11 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// # Panics
     /// As [`Session::plan`].
     pub fn admits(&mut self, task: TaskId, at: Placement) -> bool {
-        self.placer.admits(task, at)
+        self.planner().admits(task, at)
+    }
+
+    fn planner(&mut self) -> &mut dyn Planner<'c> {
+        self.placer.planner().expect("this session plans only in its passes")
     }
 
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
@@ -369,7 +385,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             }
             steps.extend(waits.then(|| self.placer.pass(now_ms)).into_iter().flatten());
         }
-        self.jobs.iter_mut().for_each(|jobs| jobs.pass(&mut *self.placer, &mut steps));
+        if let Some((jobs, planner)) = self.jobs.as_mut().zip(self.placer.planner()) {
+            jobs.pass(planner, &mut steps);
+        }
         steps
     }
 

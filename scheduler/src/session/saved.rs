@@ -62,7 +62,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// closed, but without tasks. Its cell may have other jobs, and no allocs.
     pub fn restore(&mut self, saved: Saved, renamed: Renamed<'_>, now_ms: u64) {
         self.advance(now_ms);
-        self.placer.prepare(&saved.place, renamed);
+        if let Some(settings) = self.placer.kube_settings() {
+            settings.prepare(&saved.place, renamed);
+        }
         for (task, row, devices, reserved) in saved.running {
             let Some(task) = renamed(task) else { continue };
             self.put(task, row, Some(devices), now_ms);
@@ -86,7 +88,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
 
     /// Has to be called after [`Session::restore`] for each task whose limits differ from those in the saved cell.
     pub fn resized(&mut self, task: TaskId, now_ms: u64) {
-        self.placer.resized(task, now_ms);
+        if let Some(planner) = self.placer.planner() {
+            planner.resized(task, now_ms);
+        }
         self.jobs.iter_mut().for_each(|jobs| jobs.resized(self.placer.snapshot(), task));
     }
 }

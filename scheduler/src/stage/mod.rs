@@ -15,11 +15,13 @@
 //!
 //! A stage is made for one run, so it may keep state. With [`Listen`] it hears of arrivals, starts and ends.
 
+mod advice;
 mod events;
 mod filters;
 mod order;
 mod place;
 mod plan;
+mod roles;
 mod saved;
 mod victims;
 
@@ -27,15 +29,16 @@ use std::fmt::Debug;
 
 use cell::TaskId;
 
+pub use self::advice::{Advice, ScoredRow};
 pub(crate) use self::events::Listen;
 pub use self::events::{Event, EventKind};
 pub(crate) use self::filters::Filters;
 pub(crate) use self::order::{LargestFirst, Order, Queue, sort};
 pub use self::order::{Ordering, QueueOrder};
-pub use self::place::{Advice, ScoredRow};
 pub(crate) use self::place::{Place, Settings};
 pub(crate) use self::plan::Picky;
 pub use self::plan::{Assignment, PendingLimit, Plan, Step};
+pub(crate) use self::roles::{Advising, KubeSettings, Planner, Reclaiming, RecordedCluster, Turns};
 pub use self::saved::Renamed;
 pub(crate) use self::saved::{SavedKube, SavedLearner, SavedPass, SavedPlace};
 pub use self::victims::Preemption;
