@@ -81,6 +81,7 @@ run:
   restart: never
   max_running: 4
   at_most_once: true
+  checkpoint_seconds: 1800
   start_after_end: [train]
   working_directory: /home/ann/sweep
   output: out-${BORG_INDEX}.txt

@@ -14,6 +14,7 @@
 //! - [`kube`]: kube-scheduler's plugins, one file each, and a faster way to the same decisions.
 //! - `state`: hosts with their tasks, and the hard rules ([`feasible`]).
 //! - `draft`: a snapshot that a search changes by trial.
+//! - `loss`: the objective of `least-loss`, and the victims that lose least by it.
 //! - `stage`: the stages of scheduling, as traits.
 //! - [`score`]: Borg-style scores, one file each, and the weighted terms beside them.
 //! - [`peers`]: the scores of other systems and papers, one file each.
@@ -43,6 +44,7 @@ mod dispatch;
 mod draft;
 mod hooks;
 mod kube_pass;
+mod loss;
 mod maintain;
 mod migration;
 mod pass;
@@ -76,6 +78,7 @@ pub mod internal {
         Schedulers, Undecided, Work,
     };
     pub use crate::hooks::{DECIDES_ALONE, NO_RECLAMATION};
+    pub use crate::loss::objective::PATIENCE_MS;
     pub use crate::maintain::{
         CountRule, JobKey, JobKind, JobUse, LimitRule, Rules, Size, TaskUse,
     };
@@ -88,7 +91,12 @@ pub mod internal {
     pub use crate::session::{Improve, Saved, SavedSearch};
     pub use crate::stage::{Advice, Preemption, Renamed, ScoredRow, TaskNumber};
     pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};
-    pub use crate::state::services::{HISTORY_HOURS, HOUR_S, Services, UsageHistory, Used};
+    pub use crate::state::services::{
+        HISTORY_HOURS, HISTORY_WINDOWS, HOUR_S, Services, UsageHistory, Used,
+    };
+    pub use crate::state::stakes::{
+        Activity, Alternatives, Outcome, Patience, Setback, Stake, Stakes, Way,
+    };
 }
 
 /// Earlier names, kept for programs that use them.

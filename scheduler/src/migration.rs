@@ -4,17 +4,23 @@
 //! picked greedily by how much of the lack they cover, the smaller of two equal ones first. The policy places them, so
 //! the stage works with any score. Everything is done by trial and undone: the owner of the cell carries a plan out.
 //!
+//! Under [`least-loss`](crate::loss), the tasks and the machines whose moves lose least come first, and a task waits while that
+//! loses less than the moves would.
+//!
 //! No task moves twice in a plan, or to a machine that another one leaves. Allocs and the tasks in them stay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Bytes, GpuRequest, JobId, JobKind, MilliCpu, TaskId};
 
+use crate::loss::objective::stake_of;
+use crate::loss::{Loss, Objective, alternatives};
 use crate::score::inverse;
 use crate::stage::Planner;
 use crate::state::feasible::HardRules;
 use crate::state::job_state::{JobState, has_own_rules};
 use crate::state::snapshot::{Gpus, Placement, Snapshot};
+use crate::state::stakes::{Outcome, Patience, Way};
 
 /// Our choices, by `docs/reference/benchmark.md`: the most moves for one task, the machines that are looked at for it, and those
 /// of them on which the policy is asked.
@@ -48,6 +54,14 @@ pub struct Clearing {
     pub moves: Vec<(TaskId, Placement)>,
     /// The waiting tasks with theirs.
     pub starts: Vec<(TaskId, Placement)>,
+}
+
+/// The result of a search.
+#[derive(Debug, Default)]
+pub(crate) struct Clearings {
+    pub all: Vec<Clearing>,
+    /// Whether a task waits although moves could make room for it, because they would lose more.
+    pub has_patient_tasks: bool,
 }
 
 /// In the order and units of [`Snapshot::charged`].
@@ -90,6 +104,8 @@ impl Room {
 struct Mover<'p, 'c> {
     placer: &'p mut dyn Planner<'c>,
     limits: MoveLimits<'p>,
+    objective: Option<Objective>,
+    has_patient_tasks: bool,
     is_open: &'p dyn Fn(TaskId, usize) -> bool,
     now_ms: u64,
     per_unit: [f64; 6],
@@ -104,13 +120,23 @@ pub(crate) fn plan<'t>(
     placer: &mut dyn Planner<'_>,
     groups: impl Iterator<Item = &'t [TaskId]>,
     limits: MoveLimits<'_>,
+    objective: Option<Objective>,
     is_open: &dyn Fn(TaskId, usize) -> bool,
     now_ms: u64,
-) -> Vec<Clearing> {
+) -> Clearings {
     let [cpu, ram, disk, gpu] = placer.snapshot().mean_capacity().map(inverse);
     let per_unit = [cpu, ram, disk, gpu, cpu, ram];
-    let mut mover =
-        Mover { placer, limits, is_open, now_ms, per_unit, log: Vec::new(), rooms: None };
+    let mut mover = Mover {
+        placer,
+        limits,
+        objective,
+        has_patient_tasks: false,
+        is_open,
+        now_ms,
+        per_unit,
+        log: Vec::new(),
+        rooms: None,
+    };
     let (mut plan, mut failed, mut failure_count) = (Vec::new(), BTreeSet::new(), 0);
     for tasks in groups {
         if failure_count == FAILURE_COUNT_MAX || mover.moves().count() >= limits.move_count_max {
@@ -134,7 +160,7 @@ pub(crate) fn plan<'t>(
         failed.insert(kind);
     }
     mover.undo_to(0);
-    plan
+    Clearings { all: plan, has_patient_tasks: mover.has_patient_tasks }
 }
 
 impl Mover<'_, '_> {
@@ -199,16 +225,68 @@ impl Mover<'_, '_> {
             let at = self.placer.snapshot().placement(task)?;
             if was.is_some() { &mut clearing.moves } else { &mut clearing.starts }.push((task, at));
         }
-        if clearing.moves.is_empty() {
+        let is_too_costly = !self.is_worth_it(tasks, &clearing);
+        self.has_patient_tasks |= is_too_costly;
+        if clearing.moves.is_empty() || is_too_costly {
             self.undo_to(known);
             return None;
         }
         Some(clearing)
     }
 
+    /// Whether the moves lose no more than waiting would. A task that may not wait to spare a task does not count that task's loss.
+    fn is_worth_it(&self, waiting: &[TaskId], clearing: &Clearing) -> bool {
+        let Some(objective) = &self.objective else { return true };
+        let snapshot = self.placer.snapshot();
+        let priority = |task: TaskId| snapshot.cell.job(task.job).priority;
+        let is_patient = objective.patience(snapshot, waiting) == Patience::Patient;
+        let counts = |&moved: &TaskId| {
+            is_patient
+                || priority(moved) >= priority(waiting[0])
+                || priority(moved).band().is_prod()
+        };
+        let moved = || clearing.moves.iter().map(|&(task, _)| task);
+        let counted: Loss = moved().filter(counts).map(|task| self.loss_of_move(task)).sum();
+        let is_worth_it = counted <= objective.of_waiting(snapshot, waiting);
+
+        let outcome = if is_worth_it { Outcome::MakesRoom } else { Outcome::Waits };
+        if !clearing.moves.is_empty() && alternatives::are_wanted(snapshot, waiting[0], outcome) {
+            let rows = clearing.starts.iter().map(|(_, at)| at.row);
+            let loss = moved().map(|task| self.loss_of_move(task)).sum();
+            alternatives::report(
+                objective,
+                snapshot,
+                waiting,
+                vec![Way {
+                    is_move: true,
+                    ..alternatives::way(snapshot, rows, moved().collect(), loss)
+                }],
+            );
+        }
+        is_worth_it
+    }
+
+    /// Returns the loss of a move; 0 under a policy that weighs no losses.
+    fn loss_of_move(&self, task: TaskId) -> Loss {
+        let snapshot = self.placer.snapshot();
+        let loss =
+            |objective: &Objective| objective.of_move(snapshot, task, &stake_of(snapshot, task));
+        self.objective.as_ref().and_then(loss).unwrap_or(0.0)
+    }
+
     fn place(&mut self, task: TaskId, takes_free_room: bool) -> bool {
         let mut trial_count = 0;
-        for (lack, row) in self.nearest(task) {
+        let mut machines = self.nearest(task);
+        if self.objective.is_some() {
+            machines.sort_by_cached_key(|&(lack, row)| {
+                let leaving = if lack > 0.0 { self.pick(task, row) } else { Some(Vec::new()) };
+                let loss = |tasks: Vec<TaskId>| {
+                    tasks.into_iter().fold(0.0, |sum, task| sum + self.loss_of_move(task))
+                };
+                leaving.map_or(Loss::INFINITY, loss).to_bits()
+            });
+        }
+        for (lack, row) in machines {
             let leaving = if lack > 0.0 { self.pick(task, row) } else { Some(Vec::new()) };
             let Some(leaving) = leaving else { continue };
             if leaving.is_empty() && !takes_free_room {
@@ -278,8 +356,10 @@ impl Mover<'_, '_> {
             });
             let after = left.iter().map(|it| (lack(room.without(snapshot, it.0)), it.0));
             let helpful = after.filter(|it| it.0 < lack(room) && leaving.len() < most);
-            let (_, next) =
-                helpful.min_by_key(|it| (it.0.to_bits(), f64::to_bits(size(it.1)), it.1))?;
+            let (_, next) = helpful.min_by_key(|&(lack_after, other)| {
+                let price = self.loss_of_move(other) / (lack(room) - lack_after);
+                (price.to_bits(), lack_after.to_bits(), f64::to_bits(size(other)), other)
+            })?;
             room = room.without(snapshot, next);
             *moved.entry(next.job).or_default() += 1;
             leaving.push(next);

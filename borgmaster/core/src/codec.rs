@@ -7,7 +7,7 @@
 use cell::live::{Entry, Op, Seen};
 
 /// Newest format that this version reads.
-const FORMAT: u8 = 5;
+const FORMAT: u8 = 6;
 
 /// Returns whether the second format brought an operation, or a part of it.
 fn is_new(op: &Op) -> bool {
@@ -99,15 +99,21 @@ mod tests {
     fn entries_come_back_and_newer_ones_are_refused() {
         let adopt = |rules| Op::Adopt { rules };
         let set = ExtendedOp::Set(NamedSettings::new()).into();
-        for (op, format) in
-            [(Op::Expire, 1), (adopt(2), 2), (adopt(3), 3), (adopt(4), 4), (set, 4), (adopt(5), 5)]
-        {
+        for (op, format) in [
+            (Op::Expire, 1),
+            (adopt(2), 2),
+            (adopt(3), 3),
+            (adopt(4), 4),
+            (set, 4),
+            (adopt(5), 5),
+            (adopt(6), 6),
+        ] {
             let entry = Entry { at: Timestamp(7), commands: vec![Command { request: None, op }] };
             let mut bytes = encode(&entry);
             assert_eq!(bytes[0], format);
             assert_eq!(decode(&bytes).unwrap(), entry);
             bytes[0] = FORMAT + 1;
-            assert!(matches!(decode(&bytes), Err(EntryError::TooNew(6))));
+            assert!(matches!(decode(&bytes), Err(EntryError::TooNew(7))));
         }
         let mut bytes = encode(&Entry { at: Timestamp(7), commands: Vec::new() });
         bytes[0] = 0;

@@ -16,6 +16,7 @@ use scheduler::{Occupancy, PassOptions, Session, Snapshot, Step};
 
 use crate::hidden_rules::HiddenRules;
 use crate::live_pass::{Planned, without_budgets_below};
+use crate::stakes::without_patience;
 
 mod obstacles;
 
@@ -305,8 +306,10 @@ impl QueuePass {
         occupancy: Occupancy,
         options: &PassOptions<'_>,
     ) -> QueuePlan {
-        let lifts_budgets = kept.as_ref().is_some_and(|it| it.seen.kept_budgets);
-        let spare = (!self.obstacles.is_empty()).then(|| (self.clone(), occupancy.clone()));
+        let may_yield = !self.has_patient_job(cell, &occupancy, options);
+        let lifts_budgets = may_yield && kept.as_ref().is_some_and(|it| it.seen.kept_budgets);
+        let spare =
+            (may_yield && !self.obstacles.is_empty()).then(|| (self.clone(), occupancy.clone()));
         let mut plan = self.plan(kept, lifts_budgets, cell, occupancy, options);
         if let Some((pass, occupancy)) =
             spare.filter(|_| plan.planned.is_empty() && plan.preempted.is_empty())
@@ -314,6 +317,28 @@ impl QueuePass {
             plan.planned = pass.past_obstacles(cell, &occupancy, options);
         }
         plan
+    }
+
+    /// Whether budgets or obstacles could yield, but the first job that could start does not need them to.
+    fn has_patient_job(
+        &self,
+        cell: &Cell,
+        occupancy: &Occupancy,
+        options: &PassOptions<'_>,
+    ) -> bool {
+        if !options.policy.abilities().weighs_losses {
+            return false;
+        }
+        let Some(band) = self.waiting().map(|id| cell.job(id.job).priority.band()).max() else {
+            return false;
+        };
+        let could_yield =
+            !self.obstacles.is_empty() || without_budgets_below(cell, occupancy, band).is_some();
+        let trial = could_yield.then(|| without_patience(occupancy, &options.policy)).flatten();
+        trial.is_some_and(|trial| {
+            let planned = self.clone().plan(None, false, cell, trial, options).planned;
+            planned.iter().any(|planned| cell.job(planned.task.job).priority.band() == band)
+        })
     }
 
     fn plan(
@@ -380,7 +405,8 @@ impl QueuePass {
         occupancy: Occupancy,
         options: &PassOptions<'_>,
     ) -> Vec<Forecast> {
-        let (changed, now) = (self.cell_for(cell, &occupancy, true), self.now);
+        let lifts_budgets = !self.has_patient_job(cell, &occupancy, options);
+        let (changed, now) = (self.cell_for(cell, &occupancy, lifts_budgets), self.now);
         let snapshot = Snapshot::resume(&changed, occupancy);
         let queue = self.fresh_queue(&snapshot);
         let mut session = Session::new(snapshot, options);

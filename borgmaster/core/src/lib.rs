@@ -29,6 +29,7 @@
 //! - `job_queue`: the passes of the batch queue, for gangs and for jobs under a discipline.
 //! - `hidden_rules`: what both have to heed beside the cell. `reassign`: the pass for tasks that wait behind stopping ones.
 //! - `migration`: the pass that moves running tasks so that waiting ones can start, if an operator turns it on.
+//! - `stakes`: how long each task has waited or run, for these passes. `preemptions`: the alternatives of the latest evictions.
 //! - `occupancy`: the scheduler's view of the cell, kept current by the changes of each applied
 //!   entry.
 //! - `outside`: leaves waiting tasks to the optimiser while it does its work. `mirror` is the optimiser's side.
@@ -79,6 +80,7 @@ mod observations;
 mod occupancy;
 mod outside;
 mod plan;
+mod preemptions;
 mod publisher;
 mod reassign;
 mod reclaim;
@@ -86,6 +88,7 @@ mod request;
 mod rollout;
 mod schedule;
 mod single_replica;
+mod stakes;
 mod stats;
 mod time_limits;
 mod trial;
@@ -112,11 +115,15 @@ pub use migration::{MIGRATION_PAUSE_MS, migrations};
 pub use mirror::{Batch, BatchPlan, Mirror};
 pub use occupancy::LiveOccupancy;
 pub use plan::{PlanRequest, PlanResult};
+#[doc(hidden)]
+pub use preemptions::PreemptionNote;
 pub use publisher::Published;
 pub use reassign::reassignments;
 pub use request::check_settings;
 pub use schedule::{TimeZones, check_schedule, next_times};
 pub use single_replica::{Machines, SingleReplica};
+#[doc(hidden)]
+pub use stakes::with_stakes;
 
 use self::autoscale::Autoscale;
 use self::clock::Clock;
@@ -281,6 +288,7 @@ struct Leader {
     run_times: time_limits::RunTimes,
     estimates: Estimates,
     usage_log: usage_log::UsageLog,
+    preemptions: preemptions::Preemptions,
     autoscale: Autoscale,
     trials: trial::Trials,
     outside: outside::Outside,
@@ -391,6 +399,7 @@ impl Core {
             run_times: time_limits::RunTimes::default(),
             estimates: Estimates::default(),
             usage_log: usage_log::UsageLog::default(),
+            preemptions: preemptions::Preemptions::default(),
             autoscale: Autoscale::default(),
             trials: trial::Trials::new(),
             outside: outside::Outside::default(),

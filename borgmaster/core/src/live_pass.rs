@@ -11,6 +11,7 @@ use cell::{Band, Cell, Host, JobId, MachineId, TaskId};
 use scheduler::{Occupancy, PassOptions, Snapshot, pass_on};
 
 use crate::hidden_rules::HiddenRules;
+use crate::stakes::without_patience;
 
 /// One assignment of a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,8 +71,25 @@ impl LivePass {
             return planned;
         }
         let placed: BTreeSet<TaskId> = planned.iter().map(|it| it.task).collect();
-        let left: Vec<TaskId> = queue.iter().copied().filter(|it| !placed.contains(it)).collect();
+        let mut left: Vec<TaskId> =
+            queue.iter().copied().filter(|it| !placed.contains(it)).collect();
         let band_of = |job: JobId| cell.job(job).priority.band();
+        let top_band = left.iter().map(|task| band_of(task.job)).max();
+        let may_yield = |&band: &Band| {
+            !self.port_holders.is_empty() || without_budgets_below(cell, &occupancy, band).is_some()
+        };
+        if options.policy.abilities().weighs_losses
+            && top_band.as_ref().is_some_and(may_yield)
+            && let Some(trial) = without_patience(&occupancy, &options.policy)
+        {
+            let mut could_start = Vec::new();
+            let patient: Vec<TaskId> =
+                left.iter().copied().filter(|task| !band_of(task.job).is_prod()).collect();
+            pass(cell, trial, &patient, options, &mut could_start);
+            let jobs: BTreeSet<JobId> =
+                could_start.iter().map(|planned| planned.task.job).collect();
+            left.retain(|task| !jobs.contains(&task.job));
+        }
         let bands: BTreeSet<Band> = left.iter().map(|task| band_of(task.job)).collect();
         for &band in bands.iter().rev() {
             let Some(cell) = without_budgets_below(cell, &occupancy, band) else { break };

@@ -10,6 +10,7 @@ use scheduler::own::view::{FinishedJob, Past, Timeline};
 use scheduler::{Draft, Occupancy, PassOptions, Snapshot};
 
 use crate::plan::{Origin, PASS_TASK_COUNT_MAX, pass_options, policy_of};
+use crate::stakes::with_stakes;
 use crate::{EntryError, LiveOccupancy, PROPOSE_AGAIN_MS, decode};
 
 /// A state that follows the log.
@@ -143,7 +144,12 @@ impl Mirror {
         let policy = policy.unwrap_or_else(|| scheduler::policies().swap_remove(0));
         Some(Batch {
             cell: with_ages(state, now),
-            occupancy: Occupancy::clone(self.occupancy.get(state)),
+            occupancy: with_stakes(
+                Occupancy::clone(self.occupancy.get(state)),
+                state,
+                now,
+                &policy,
+            ),
             tasks: keys.into_iter().filter_map(|key| state.task_id(key)).collect(),
             options: pass_options(policy, scheduler::mix(state.index())),
             origin: Origin::of(state, 0),

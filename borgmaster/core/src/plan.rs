@@ -17,7 +17,7 @@ use cell::live::{
     Timestamp,
 };
 use cell::{Cell, Host, TaskId};
-use scheduler::internal::UsageHistory;
+use scheduler::internal::{Alternatives, UsageHistory};
 use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
 
 use crate::backlog::{AGAIN_MS, Backlog};
@@ -27,6 +27,7 @@ use crate::migration::{self, MigrationPass, PlannedMigration};
 use crate::occupancy::LiveOccupancy;
 use crate::outside::Look;
 use crate::reassign::{self, ReassignPass, Reassignment};
+use crate::stakes::{Interest, LiveStakes};
 use crate::{Core, Output, PROPOSE_AGAIN_MS, stats};
 
 /// Maximum number of assignments in one entry. Applying them takes a replica about a millisecond,
@@ -92,6 +93,7 @@ pub struct PlanRequest {
     cell: Cell,
     occupancy: Arc<Occupancy>,
     usage_history: Option<Arc<dyn UsageHistory>>,
+    stakes: Option<Arc<LiveStakes>>,
     queue: Vec<TaskId>,
     pass: Pass,
     policy: Policy,
@@ -120,6 +122,8 @@ pub struct PlanResult {
     kept: Option<Box<Kept>>,
     migrations: Vec<PlannedMigration>,
     reassignments: Vec<Reassignment>,
+    /// The alternatives of each task that evicts others under `least-loss`.
+    alternatives: BTreeMap<TaskId, Alternatives>,
 }
 
 impl PlanRequest {
@@ -129,6 +133,7 @@ impl PlanRequest {
         let options = pass_options(self.policy, self.seed);
         let mut occupancy = Arc::unwrap_or_clone(self.occupancy);
         occupancy.set_usage_history(self.usage_history);
+        occupancy.set_stakes(self.stakes.clone().map(|stakes| stakes as _));
         let (mut migrations, mut reassignments) = (Vec::new(), Vec::new());
         let QueuePlan { planned, preempted, kept } = match self.pass {
             Pass::Tasks(pass) => QueuePlan {
@@ -154,6 +159,7 @@ impl PlanRequest {
             kept: kept.map(Box::new),
             migrations,
             reassignments,
+            alternatives: self.stakes.map(|stakes| stakes.take_heard()).unwrap_or_default(),
         }
     }
 }
@@ -347,7 +353,7 @@ impl Core {
         }
         *looked_at = now;
         if let Some(pass) = ReassignPass::new(state, now, cursor) {
-            self.start_pass(REASSIGN, Vec::new(), Pass::Reassign(Box::new(pass)), out);
+            self.start_pass(now, REASSIGN, Vec::new(), Pass::Reassign(Box::new(pass)), out);
         }
     }
 
@@ -362,7 +368,7 @@ impl Core {
         }
         planner.migration_looked_at = now;
         if let Some(pass) = MigrationPass::new(state, now) {
-            self.start_pass(MIGRATION, Vec::new(), Pass::Migration(Box::new(pass)), out);
+            self.start_pass(now, MIGRATION, Vec::new(), Pass::Migration(Box::new(pass)), out);
         }
     }
 
@@ -390,7 +396,7 @@ impl Core {
         (*looked, *is_unused) = (Some((now, planner.news_count)), !pass.has_jobs());
         if !queue.is_empty() {
             let pass = Pass::Batch(Box::new((pass, kept.take())));
-            self.start_pass(BATCH, queue, pass, out);
+            self.start_pass(now, BATCH, queue, pass, out);
         }
     }
 
@@ -413,17 +419,21 @@ impl Core {
         }
         let queue: Vec<TaskId> = keys.iter().filter_map(|key| state.task_id(*key)).collect();
         let pass = Pass::Tasks(LivePass::new(state, &queue));
-        self.start_pass(scheduler, queue, pass, out);
+        self.start_pass(now, scheduler, queue, pass, out);
     }
 
     fn start_pass(
         &mut self,
+        now: Timestamp,
         scheduler: u32,
         queue: Vec<TaskId>,
         pass: Pass,
         out: &mut Vec<Output>,
     ) {
+        let policy = self.policy();
         let (state, planner) = (&self.state, &mut self.planner);
+        let evicts = matches!(pass, Pass::Tasks(_) | Pass::Batch(_));
+        let interest = if evicts { Interest::Evictions } else { Interest::Nothing };
         planner.pass_count += 1;
         planner.planning.insert(scheduler, planner.pass_count);
         out.push(Output::Plan(Box::new(PlanRequest {
@@ -434,7 +444,8 @@ impl Core {
             seed: scheduler::mix(self.config.seed ^ planner.pass_count),
             origin: Origin::of(state, planner.pass_count),
             occupancy: Arc::clone(planner.occupancy.get(state)),
-            policy: self.policy(),
+            stakes: LiveStakes::new(state, now, &policy, interest),
+            policy,
             usage_history: self.usage_history(),
         })));
     }
@@ -457,6 +468,7 @@ impl Core {
             kept,
             migrations,
             reassignments,
+            alternatives,
         } = result;
         let (state, planner) = (&self.state, &mut self.planner);
         let Some(leader) = &mut self.leader else { return };
@@ -483,6 +495,9 @@ impl Core {
         stats::count_pass(&mut leader.stats, examined_count, staleness);
         let mut assignments = Vec::with_capacity(planned.len());
         for Planned { task, on, gpu_devices, victims, .. } in planned {
+            if let Some(alternatives) = alternatives.get(&task) {
+                leader.preemptions.add(state, &origin, alternatives);
+            }
             let Some(task) = origin.key(state, task) else {
                 // The task is gone; the room planned for it is free for others.
                 planner.news_count += 1;

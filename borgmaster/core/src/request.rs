@@ -25,8 +25,13 @@ pub fn check_settings(settings: &Settings) -> Result<(), SpecError> {
 }
 
 /// Policies that older replicas lack, each with the first version of the rules under which all have it.
-const NEWER_POLICIES: [(&str, u32); 4] =
-    [("shape-fit", 4), ("alphaevolve", 4), ("shape-fit-2", 5), ("load-aware", 5)];
+const NEWER_POLICIES: [(&str, u32); 5] = [
+    ("shape-fit", 4),
+    ("alphaevolve", 4),
+    ("shape-fit-2", 5),
+    ("load-aware", 5),
+    ("least-loss", 6),
+];
 const NEWER_DISCIPLINES: [(&str, u32); 1] = [("slurm", 4)];
 
 const NOT_SHARED: &str = "some replicas of the master run a version that does not know this yet";

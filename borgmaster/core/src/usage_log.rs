@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use cell::live::{State, Timestamp};
 use cell::{Cell, Job, JobId, MachineId, TaskId, UserId};
-use scheduler::internal::{HISTORY_HOURS, HOUR_S, UsageHistory, Used};
+use scheduler::internal::{HISTORY_HOURS, HISTORY_WINDOWS, HOUR_S, UsageHistory, Used};
 use scheduler::own::view::WINDOW_S;
 
 use crate::plan::policy_of;
@@ -18,7 +18,7 @@ use crate::{Core, UsageSample};
 /// The time between two updates of the history that passes read.
 const PUBLISH_EVERY_S: u64 = 10;
 
-/// The maximum number of jobs with a past. Each takes up to 4 kB.
+/// The maximum number of jobs with a past. Each takes up to 8 kB.
 const JOB_COUNT_MAX: usize = 8192;
 
 /// A borglet reports the CPU that tasks got, and not what they wanted, so an overloaded machine would look merely full. If its
@@ -79,6 +79,8 @@ struct Record {
     is_production: bool,
     /// The peaks of the windows before the latest one, by ascending hour.
     peaks: VecDeque<HourlyPeak>,
+    /// The mean CPU in each window before the latest one, oldest first; NaN if nothing was measured.
+    milli_cpu_by_window: VecDeque<f32>,
     latest_s: u64,
     latest_window: Mean,
 }
@@ -104,6 +106,15 @@ impl Record {
             }
             if self.peaks.len() > HISTORY_HOURS {
                 self.peaks.pop_front();
+            }
+
+            let skipped = self.latest_s / WINDOW_S + 1..now_s / WINDOW_S;
+            let gap = skipped.take(HISTORY_WINDOWS).map(|_| f32::NAN);
+            for milli_cpu in std::iter::once(used.milli_cpu).chain(gap) {
+                if self.milli_cpu_by_window.len() == HISTORY_WINDOWS {
+                    self.milli_cpu_by_window.pop_front();
+                }
+                self.milli_cpu_by_window.push_back(milli_cpu);
             }
         }
         self.latest_s = now_s;
@@ -131,6 +142,7 @@ impl History {
                     user: job.user,
                     is_production,
                     peaks: VecDeque::new(),
+                    milli_cpu_by_window: VecDeque::new(),
                     latest_s: now_s,
                     latest_window: mean,
                 }));
@@ -166,6 +178,16 @@ impl UsageHistory for History {
             .into_iter()
             .chain(latest)
             .reduce(Used::max)
+    }
+
+    fn milli_cpu_in_window(&self, series: usize, window: u64) -> Option<f32> {
+        let record = &self.records[series];
+        let age = (record.latest_s / WINDOW_S).checked_sub(window)?;
+        if age == 0 {
+            return Some(record.latest_window.value().milli_cpu);
+        }
+        let position = record.milli_cpu_by_window.len().checked_sub(usize::try_from(age).ok()?)?;
+        Some(record.milli_cpu_by_window[position]).filter(|milli_cpu| !milli_cpu.is_nan())
     }
 
     fn latest(&self, series: usize) -> Option<Used> {
@@ -267,6 +289,8 @@ mod tests {
 
         let peaks = [0, 1, 2].map(|hour| history.peak(0, hour).map(|peak| peak.milli_cpu));
         assert_eq!(peaks, [Some(500.0), None, Some(50.0)]);
+        let windows = [0, 1, 2, 23, 24, 25].map(|window| history.milli_cpu_in_window(0, window));
+        assert_eq!(windows, [Some(500.0), Some(200.0), None, None, Some(50.0), None]);
         assert_eq!(history.position(&Job { user: UserId(7), ..web }), None);
     }
 
@@ -278,6 +302,7 @@ mod tests {
             history.update(hour * HOUR_S, [(&web, sample(1.0))].into_iter());
         }
         assert_eq!(history.records[0].peaks.len(), HISTORY_HOURS);
+        assert_eq!(history.records[0].milli_cpu_by_window.len(), HISTORY_WINDOWS);
 
         let batch = job("batch", 100);
         for round in 0..3 {

@@ -39,23 +39,27 @@ impl Service {
     /// Explains a task. If the policy reads past usage, a follower names the leader, which alone knows that usage.
     pub(super) async fn explain(&self, query: WhyQuery, turn: &Turn) -> Result<Reply<Why>, Status> {
         let WhyQuery { task, consistency } = query;
-        let mut usage = None;
+        let mut knowledge = ask::LeaderKnowledge::default();
         if consistency != Consistency::Stale {
-            let learned = self.ask(Consistency::Stale, |thread| {
+            let task = task.clone();
+            let learned = self.ask(Consistency::Stale, move |thread| {
                 let core = thread.replica.core();
                 match core.term().is_none() && core.policy().abilities().reads_services {
                     true => Err(Answer::NotLeader { leader: thread.replica.node().leader() }),
-                    false => Ok(core.usage_history()),
+                    false => Ok(ask::LeaderKnowledge {
+                        usage: core.usage_history(),
+                        preemption: core.preemption_of(&task),
+                    }),
                 }
             });
-            usage = match learned.await? {
-                Ok(Ok(usage)) => usage,
+            knowledge = match learned.await? {
+                Ok(Ok(knowledge)) => knowledge,
                 Ok(Err(not_leader)) => return Ok(Err(self.unserved(not_leader).await?)),
                 Err(unserved) => return Ok(Err(unserved)),
             };
         }
         self.in_turn(turn, consistency, move |state, policy| {
-            ask::why_with_usage(&state, now(), &task, policy, SEED, usage)
+            ask::why_of_leader(&state, now(), &task, policy, SEED, knowledge)
         })
         .await
     }

@@ -261,7 +261,7 @@ async fn data_of_a_newer_version_is_refused_by_both_versions() {
         is_old
     });
     let said = refusal(&data);
-    assert!(said.contains("format 99 is newer than 5"), "{said}");
+    assert!(said.contains("format 99 is newer than 6"), "{said}");
     assert!(said.contains("log entry ") && said.contains(data.to_str().unwrap()), "{said}");
 
     // This version's own format is accepted.

@@ -129,7 +129,7 @@ fn each_kind_of_damage_has_its_own_message() {
     };
     let first_entry = lines.iter().position(|line| line.starts_with(r#"{"entry""#)).unwrap();
     let first_machine = lines.iter().position(|line| line.starts_with(r#"{"machine""#)).unwrap();
-    check(&|lines| lines[0] = lines[0].replace(":1,", ":99,"), "format 99 is newer than 5");
+    check(&|lines| lines[0] = lines[0].replace(":1,", ":99,"), "format 99 is newer than 6");
     check(&|lines| lines[0] = lines[0].replace(":1,", ":0,"), "there is no format 0");
     check(&|lines| lines[0] = "name,cpu".to_owned(), "line 1: not a cell file");
     check(

@@ -148,6 +148,19 @@ pub enum Mutation {
 /// may be chance, such as another service that is not there yet.
 pub const UPDATE_FAILURES_MAX: u32 = 3;
 
+/// The jobs of a state at one time, for a thread that needs nothing else of the state. This is unstable.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct JobRecords(CowChunks<Option<JobRecord>>);
+
+impl JobRecords {
+    /// Returns the job in a slot, if there is one.
+    #[must_use]
+    pub fn get(&self, slot: JobId) -> Option<&JobRecord> {
+        self.0.get(slot.index())?.as_ref()
+    }
+}
+
 /// The state of a live cell.
 #[derive(Clone, Debug)]
 pub struct State {
@@ -407,6 +420,13 @@ impl State {
     #[must_use]
     pub fn job_at(&self, slot: JobId) -> &JobRecord {
         self.jobs[slot.index()].as_ref().expect("a job has the slot")
+    }
+
+    /// Returns the records of all jobs as they are now. It copies none of them. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn job_records(&self) -> JobRecords {
+        JobRecords(self.jobs.clone())
     }
 
     /// Returns the job with this name, ended or not.

@@ -56,13 +56,18 @@
 //! - A job of which a task was killed ends as killed, and so does not release the jobs of `start_after`.
 //! - Jobs may be batch scripts, with a number for each task of an array, nodes for job steps, and requeueing.
 //!
+//! Version 6:
+//! - The policy may be `least-loss`.
+//! - Among victims that are otherwise equal, a Borg-style policy preempts those that started last.
+//! - Jobs may state their checkpoint interval, and a move then loses only the work since the last checkpoint.
+//!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart
 
 use super::State;
 
 /// The newest version of the rules that this program knows.
-pub const RULES_NEWEST: u32 = 5;
+pub const RULES_NEWEST: u32 = 6;
 
 impl State {
     /// Returns the version of the rules by which the next entry is applied.

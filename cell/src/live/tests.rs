@@ -601,7 +601,7 @@ fn the_refusal_of_a_newer_saved_state_names_both_formats() {
     assert!(State::from_bytes(&bytes).is_ok());
     bytes[0] = 9;
     let error = State::from_bytes(&bytes).unwrap_err().to_string();
-    assert!(error.contains("format 9 is newer than 5"), "{error}");
+    assert!(error.contains("format 9 is newer than 6"), "{error}");
 }
 
 proptest! {

@@ -126,6 +126,12 @@ run_types! {
         #[doc(hidden)]
         #[serde(skip_serializing_if = "Option::is_none")]
         pub script: Option<ScriptSpec>,
+        /// Seconds of running time between two checkpoints of a task, 1..=31536000. The program saves
+        /// and loads its checkpoints itself. The scheduler uses this value to estimate how much work
+        /// an eviction or a move would discard. By default, it assumes that a task starts from the
+        /// beginning.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub checkpoint_seconds: Option<u32>,
     }
 }
 
@@ -305,6 +311,9 @@ pub(super) fn check_queueing(spec: &JobSpec, kind: JobKind) -> Result<(), SpecEr
 /// Longest path, in bytes: `PATH_MAX` of Linux.
 pub(crate) const PATH_BYTES_MAX: usize = 4096;
 
+/// The longest checkpoint interval: a year.
+const CHECKPOINT_SECONDS_MAX: u32 = 365 * 86_400;
+
 /// Checks the fields of [`ExtendedRun`] against the rest of a job.
 pub(super) fn check_extended(spec: &JobSpec, kind: JobKind) -> Result<(), SpecError> {
     let (run, extended) = (&spec.run, spec.run.extended());
@@ -327,6 +336,15 @@ pub(super) fn check_extended(spec: &JobSpec, kind: JobKind) -> Result<(), SpecEr
         if let Some((other, _)) = others.iter().find(|it| it.1) {
             return refuse("max_running", &format!("does not go with {other}"));
         }
+    }
+    if let Some(seconds) = extended
+        .checkpoint_seconds
+        .filter(|seconds| !(1..=CHECKPOINT_SECONDS_MAX).contains(seconds))
+    {
+        return refuse(
+            "checkpoint_seconds",
+            &format!("{seconds} is not in 1..={CHECKPOINT_SECONDS_MAX}"),
+        );
     }
     if extended.at_most_once && (run.restart != RestartPolicy::Never || run.schedule.is_some()) {
         return refuse("at_most_once", "needs `restart: never`, and a job without a schedule");

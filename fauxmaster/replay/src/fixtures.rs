@@ -68,7 +68,7 @@ pub(crate) fn pass_at(kernel: &mut Kernel<'_, '_>, seconds: u64) {
         }
     }
     kernel.advance(until_us);
-    kernel.pass();
+    kernel.pass(0);
     assert!(kernel.end_pass().is_continue());
     kernel.settle();
 }

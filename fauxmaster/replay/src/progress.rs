@@ -72,7 +72,7 @@ impl Progress {
     }
 
     /// Returns the added time that has not passed yet, for a task that does not run.
-    fn pause_left_us(&self) -> u64 {
+    pub(crate) fn pause_left_us(&self) -> u64 {
         self.pause_ends_us.saturating_sub(self.ran_us)
     }
 

@@ -152,6 +152,9 @@ pub struct Scenario {
     /// Whether tasks queue as in a live cell: a victim is away while it stops and keeps its turn, time limits always hold, no
     /// discipline knows a true run time unasked, and without a discipline only gangs wait in the batch queue.
     pub has_master_rules: bool,
+    /// Whether Borg's rule breaks ties between victims by run time, as under version 6 of the live cell's rules.
+    #[doc(hidden)]
+    pub has_rules_6: bool,
     /// Time for which a task keeps its room after a preemption, or at its time limit.
     pub grace_us: u64,
     /// Time from a task's having its room to its start.

@@ -148,6 +148,10 @@ pub enum CommitName {
 pub enum RulesName {
     /// A preempted task goes to the back of its queue, and tasks start and stop instantly.
     Replay,
-    /// Follow the rules of a live cell's master.
+    /// Follow the rules of a live cell's master in release 0.5.
     Master,
+    /// Follow the rules of a live cell's master today, which break ties between victims by run time.
+    #[value(name = "master-6")]
+    #[serde(rename = "master-6")]
+    Master6,
 }

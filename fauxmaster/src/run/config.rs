@@ -258,8 +258,8 @@ pub struct RunConfig {
 
     /// Rules for queueing, stopping and starting tasks [default: replay]
     ///
-    /// Use `master` to predict a live cell. A preempted task then keeps its place in the queue, and time limits are
-    /// always enforced. `master` also changes the defaults to
+    /// Use `master-6` to predict a live cell. A preempted task then keeps its place in the queue, and time limits are
+    /// always enforced. `master-6` and `master` also change the defaults to
     /// `--after-eviction restart --pass-every 0s --grace-period 10s --start-delay 100ms`.
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -18,7 +18,7 @@ const MASTER_START_DELAY: TimeArg = TimeArg(Duration::from_millis(100));
 
 impl RunConfig {
     pub(super) fn has_master_rules(&self) -> bool {
-        self.rules == Some(RulesName::Master)
+        matches!(self.rules, Some(RulesName::Master | RulesName::Master6))
     }
 
     /// Returns the value of `--queue`.

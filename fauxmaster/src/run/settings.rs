@@ -147,6 +147,7 @@ impl Run {
         scenario.drains = self.drain;
         scenario.decision_time = self.decision_time.map(Into::into).unwrap_or_default();
         scenario.has_master_rules = self.has_master_rules();
+        scenario.has_rules_6 = self.rules == Some(super::choices::RulesName::Master6);
         (scenario.grace_us, scenario.start_delay_us) =
             (micros(self.grace_period), micros(self.start_delay));
         scenario.has_cpu_contention = self.cpu_contention;

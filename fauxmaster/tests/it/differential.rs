@@ -105,6 +105,7 @@ impl Workload {
         let mut moves = Moves::default();
         let mut scenario = Scenario::default();
         (scenario.has_master_rules, scenario.grace_us) = (true, self.grace_s * 1_000_000);
+        scenario.has_rules_6 = true;
         scenario.queueing.settings = self.queue.clone();
         history.gangs = self.queue.discipline.is_some();
         let requested = (0..)

@@ -24,6 +24,7 @@ mod kube_binary;
 mod kube_drains;
 mod kube_dumps;
 mod kube_history;
+mod least_loss;
 mod master_rules;
 mod openb;
 mod options;

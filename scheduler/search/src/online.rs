@@ -37,11 +37,16 @@ pub fn plan(
 ) -> Vec<(Assignment, Choice)> {
     let mut meter = budget.start();
     let greedy = pass(&start, tasks, options).assignments;
-    let better = (!budget.is_zero() && may_gain(&start, tasks, &greedy)).then(|| {
+    // The victims of a policy that weighs losses stand.
+    let keeps_victims = options.policy.abilities().weighs_losses;
+    let may_search =
+        !keeps_victims || greedy.iter().all(|assignment| assignment.victims.is_empty());
+    let better = (may_search && !budget.is_zero() && may_gain(&start, tasks, &greedy)).then(|| {
         let objective = Objective::of(start.cell(), start.accounting());
         let state = &mut State::new(start, objective);
         let better = improve(state, tasks, &greedy, |search| {
             search.victims_may_wait = true;
+            search.max_victims = keeps_victims.then_some(0);
             search.sweep(&mut meter);
             if let Some(solver) = solver {
                 search.roam(&mut meter, solver, &mut ChaCha8Rng::seed_from_u64(options.seed));

@@ -15,7 +15,7 @@ use crate::online::{improve, may_gain};
 use crate::state::{Held, State};
 
 /// Makes a session search within a budget in each pass. Greedy's plans stand in a cell with allocs. Beside a batch queue,
-/// under a Kubernetes policy and under a named rule of preemption, the search only makes room for more of the tasks whose turn it is.
+/// under a Kubernetes policy, `least-loss` and a named rule of preemption, the search only makes room for more of the tasks whose turn it is.
 pub fn add_search<'a, 'c: 'a>(session: &mut Session<'a, 'c>, budget: Budget) {
     let start = session.snapshot();
     let searches =

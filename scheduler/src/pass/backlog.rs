@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use cell::{Cell, JobKind, Priority, TaskId, UserId};
 
+use super::least_loss::Kind;
 use super::{Decisions, Pass};
 use crate::pass::equivalence::ClassIndex;
 use crate::stage::QueueOrder;
@@ -77,8 +78,25 @@ pub(super) struct Group {
     tasks: BTreeMap<Lane, VecDeque<(u64, TaskId)>>,
     /// CPU and RAM that each is charged.
     charge: [i64; 2],
-    /// Whether the last pass found no place for them.
+    /// Whether the last pass found no place for them, or they have all chosen to wait for free room.
     has_failed: bool,
+}
+
+impl Group {
+    fn task_count(&self) -> usize {
+        self.tasks.values().map(VecDeque::len).sum()
+    }
+}
+
+impl Backlog {
+    /// Makes the next pass try some tasks on all machines.
+    pub(super) fn try_again(&mut self, Kind { priority, class }: Kind) {
+        if let Some(group) =
+            self.0.get_mut(&priority).and_then(|level| level.groups.get_mut(&class))
+        {
+            group.has_failed = false;
+        }
+    }
 }
 
 /// The place of a task in its level's order: its rank in its lane, and the lane's oldest turn.
@@ -134,6 +152,8 @@ impl Pass<'_, '_> {
             insert(&mut level.lanes, lane, (turn, task, class));
             insert(&mut group.tasks, lane, (turn, task));
             group.charge = [charge.cpu, charge.ram];
+            group.has_failed &=
+                self.weighing.patient_count(Kind { priority: job.priority, class }) == 0;
             return;
         }
         level.task_count -= 1;
@@ -167,7 +187,12 @@ impl Pass<'_, '_> {
             self.freed.since(seen).filter(|_| level.groups.values().any(|it| it.has_failed));
         let rooms =
             freed.map(|rows| rows.iter().map(|&row| (row, self.room(row, priority))).collect());
-        let mut turn = Turn { rooms, failed: BTreeSet::new(), spared: BTreeSet::new() };
+        let mut turn = Turn {
+            rooms,
+            failed: BTreeSet::new(),
+            spared: BTreeSet::new(),
+            patient: BTreeSet::new(),
+        };
         // Victims of this pass come behind all others.
         let victims = decisions.evicted.iter().map(|it| it.1).filter(|_| self.requeues);
         let victims: Vec<TaskId> =
@@ -178,7 +203,9 @@ impl Pass<'_, '_> {
             None => self.decide_in_turn(level, &victims, &mut turn, decisions),
         }
         self.decision_count = before + level.task_count + victims.len() as u64;
-        for (classes, has_failed) in [(turn.spared, false), (turn.failed, true)] {
+        for (classes, has_failed) in
+            [(turn.spared, false), (turn.patient, true), (turn.failed, true)]
+        {
             for class in classes {
                 level.groups.entry(class).and_modify(|group| group.has_failed = has_failed);
             }
@@ -206,9 +233,14 @@ impl Pass<'_, '_> {
             }
             self.decision_count = before + level.ahead_of(place) + 1;
             let tasks = &group.tasks[&lane];
-            if self.attempt(class, tasks[index].1, turn, decisions)
-                && let Some(&(next, _)) = tasks.get(index + 1)
-            {
+            let task = tasks[index].1;
+            if !self.attempt(class, task, turn, decisions) {
+                continue;
+            }
+            let patient_count = self.weighing.patient_count(self.kind_of(class, task));
+            if patient_count > 0 && patient_count == group.task_count() {
+                turn.patient.insert(class);
+            } else if let Some(&(next, _)) = tasks.get(index + 1) {
                 heads.push(Reverse((level.place_of(lane, next), class, lane, index + 1)));
             }
         }
@@ -216,7 +248,8 @@ impl Pass<'_, '_> {
         for &victim in victims {
             self.decision_count += 1;
             let class = self.class_of(victim);
-            if self.narrow(class, level.groups.get(&class), turn) {
+            let has_patient_tasks = self.weighing.patient_count(self.kind_of(class, victim)) > 0;
+            if self.narrow(class, level.groups.get(&class).filter(|_| !has_patient_tasks), turn) {
                 self.attempt(class, victim, turn, decisions);
             }
         }
@@ -243,11 +276,11 @@ impl Pass<'_, '_> {
         turn: &mut Turn,
         decisions: &mut Decisions,
     ) -> bool {
-        let held_count = self.held_back.len();
+        let held_count = self.held_back.len() + self.weighing.wait_count;
         let found = self.find_place(class, task);
         self.candidates = None;
         let Some((row, victims)) = found else {
-            let is_spared = self.held_back.len() > held_count;
+            let is_spared = self.held_back.len() + self.weighing.wait_count > held_count;
             if is_spared { &mut turn.spared } else { &mut turn.failed }.insert(class);
             return is_spared;
         };
@@ -281,6 +314,8 @@ pub(super) struct Turn {
     failed: BTreeSet<ClassIndex>,
     /// Classes whose victims a stage has spared. It may answer otherwise at any time.
     spared: BTreeSet<ClassIndex>,
+    /// Classes whose tasks have all chosen to wait under `least-loss`.
+    patient: BTreeSet<ClassIndex>,
 }
 
 impl Turn {

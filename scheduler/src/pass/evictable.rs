@@ -2,7 +2,7 @@
 //! lists are kept for each host, because all classes that look for victims need the same ones.
 //!
 //! A list has the tasks below production: lowest priority first, and of equal priority the
-//! largest first. For each priority it also has the resources that would be freed, so that a
+//! largest first, and then the latest start if that is known. For each priority it also has the resources that would be freed, so that a
 //! few comparisons tell the lowest priority at which a preemption could succeed. An alloc
 //! counts as important as the most important of itself and the tasks inside it. The owner
 //! reports each row that changed.
@@ -12,6 +12,18 @@ use std::collections::BTreeMap;
 use cell::{GpuRequest, JobId, Priority, TaskId};
 
 use crate::state::snapshot::{Amounts, Snapshot};
+use crate::state::stakes::Activity;
+
+/// The start of a task that has not started, which is later than every other. It is 272 years after the clock's zero.
+pub(crate) const NOT_STARTED: u64 = (1 << 33) - 1;
+
+/// Returns the second at which a task started. Without the owner's stakes, no task counts as started.
+pub(crate) fn started_s(snapshot: &Snapshot<'_>, task: TaskId) -> u64 {
+    match snapshot.stakes().map(|stakes| stakes.activity(task)) {
+        Some(Activity::Working { started_ms, .. }) => (started_ms / 1000).min(NOT_STARTED - 1),
+        Some(Activity::Idle | Activity::Waiting { .. }) | None => NOT_STARTED,
+    }
+}
 
 /// A task that may be preempted, or an alloc with the tasks inside it.
 #[derive(Clone, Debug)]
@@ -25,6 +37,8 @@ pub(crate) struct Evictable {
     pub charge: Amounts,
     pub gpu: GpuRequest,
     pub gpu_devices: u16,
+    /// See [`started_s`].
+    pub started_s: u64,
     /// Number of tasks that would be evicted of each job that has a limit on disruption.
     pub disrupts: Box<[(JobId, u32)]>,
 }
@@ -48,6 +62,8 @@ pub(crate) struct Level {
     most: Amounts,
     /// The largest amount of each resource that a single task of this or a lower importance frees.
     most_so_far: Amounts,
+    /// The latest start among the tasks of this or a lower importance.
+    pub latest_start_s: u64,
 }
 
 impl Level {
@@ -123,14 +139,16 @@ impl Evictables {
 fn levels(all: &[Evictable]) -> Box<[Level]> {
     let mut sum = Amounts::default();
     let mut most_so_far = Amounts::default();
+    let mut latest_start_s = 0;
     let of_level = |alike: &[Evictable]| {
         let mut most = Amounts::default();
         for of in alike {
             sum.add(of.charge);
             most = larger(most, of.charge);
+            latest_start_s = of.started_s.max(latest_start_s);
         }
         most_so_far = larger(most_so_far, most);
-        Level { importance: alike[0].importance, sum, most, most_so_far }
+        Level { importance: alike[0].importance, sum, most, most_so_far, latest_start_s }
     };
     all.chunk_by(|a, b| a.importance == b.importance).map(of_level).collect()
 }
@@ -164,11 +182,12 @@ pub(crate) fn on(snapshot: &Snapshot<'_>, row: usize) -> Box<[Evictable]> {
             charge: placed.demand.charge,
             gpu: placed.demand.gpu,
             gpu_devices: placed.at().gpu_devices,
+            started_s: started_s(snapshot, task),
             disrupts: if may_have_limit { disrupts(snapshot, task) } else { Box::default() },
         });
     }
     all.sort_unstable_by_key(|of| {
-        (of.importance, std::cmp::Reverse((of.charge.cpu, of.charge.ram)), of.task)
+        (of.importance, std::cmp::Reverse((of.charge.cpu, of.charge.ram, of.started_s)), of.task)
     });
     all.into()
 }

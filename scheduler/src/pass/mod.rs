@@ -24,6 +24,7 @@
 //! Preemption:
 //!
 //! - `preempt`: chooses the host and a minimal set of victims.
+//! - `least_loss`: looks for victims that lose less, and lets the task wait if that loses least.
 //! - `evictable`: the possible victims on each host.
 //! - `offers`: how much a preemption on each machine would hurt, by class of tasks; a lower bound
 //!   until the exact value matters.
@@ -54,6 +55,7 @@ mod fitting_rows;
 mod grid;
 mod judged;
 mod learner;
+mod least_loss;
 mod loads;
 mod offers;
 mod ordered;
@@ -73,6 +75,7 @@ mod scorer;
 mod shapes;
 mod shuffle;
 mod standing;
+mod windows;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,6 +87,7 @@ use self::backlog::{Backlog, Freed};
 use self::desk::Desk;
 use self::equivalence::{Class, ClassIndex, Classes};
 use self::learner::Learner;
+use self::least_loss::Weighing;
 use self::rows::Needs;
 use self::safety::Safety;
 use self::score_blocks::Blocks;
@@ -201,6 +205,9 @@ pub(crate) struct Pass<'a, 'c> {
     pub(crate) is_stopped: bool,
     /// Tasks that wait only because a plan which reads the time said so, or a hook spared their victims.
     held_back: Vec<TaskId>,
+    weighing: Weighing,
+    /// The tasks below production that have got a place, and whose start the owner's stakes have not shown yet.
+    starting: Vec<TaskId>,
     backlog: Backlog,
     pub(crate) freed: Freed,
     /// Whether a class that fits nowhere can come to fit only on the rows of `freed`.
@@ -253,6 +260,8 @@ impl<'a, 'c> Pass<'a, 'c> {
             desk: Desk::default(),
             is_stopped: false,
             held_back: Vec::new(),
+            weighing: Weighing::default(),
+            starting: Vec::new(),
             backlog: Backlog::default(),
             freed: Freed::default(),
             has_local_rules: false,
@@ -341,6 +350,7 @@ impl<'a, 'c> Pass<'a, 'c> {
                 to.evicted.push((to.assignments.len(), evicted));
             }
         }
+        self.end_patience(task);
         self.place(task, row);
         let gpu_devices = self.snapshot.placement(task).map_or(0, |at| at.gpu_devices);
         to.assignments.push(Assignment { task, row, gpu_devices, victims });
@@ -353,7 +363,7 @@ impl<'a, 'c> Pass<'a, 'c> {
         // Whoever is less important finds no more victims, and other placements only take room.
         let is_hopeless = self.hopeless[class]
             .is_some_and(|(failed, news)| priority <= failed && news == self.news_count);
-        if is_hopeless {
+        if is_hopeless || self.waits_like_its_kind(class, task) {
             return None;
         }
         if let Some(best) = self.choose(class, task) {
@@ -650,6 +660,7 @@ impl<'a, 'c> Pass<'a, 'c> {
     fn placed(&mut self, task: TaskId, row: usize) {
         self.learn_waiting(task, false);
         self.install(task, row);
+        self.await_start(task);
         if let Some(safety) = &mut self.safety {
             safety.count(&self.snapshot, task, self.snapshot.hosts.machine_row(row), 1);
         }
@@ -758,6 +769,7 @@ impl<'a, 'c> Pass<'a, 'c> {
         self.renew_row(row);
         self.widen_block(row);
         self.journal.push(row);
+        self.weighing.floors.forget(row);
         // The tasks in an alloc decide how important the alloc is as a victim on its machine.
         let machine_row = self.snapshot.hosts.machine_row(row);
         if machine_row != row {

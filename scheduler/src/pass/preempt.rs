@@ -4,8 +4,9 @@
 //! task fits; of equal priority the largest come first, so that there are few victims. Then, from
 //! the highest priority down, each victim that turns out not to be needed is spared, so the set is
 //! minimal. Production and monitoring tasks are never victims. The chosen host is the one whose
-//! most important victim has the lowest priority; then the one with the fewest victims; then the
-//! winner of the scores' tie-break.
+//! most important victim has the lowest priority; then the one with the fewest victims; then, if the
+//! owner keeps [stakes](crate::state::stakes), the one whose oldest victim started last; then the winner
+//! of the scores' tie-break.
 //!
 //! An alloc is evicted as a whole with the tasks inside it, and counts as important as the most
 //! important of them.
@@ -23,7 +24,7 @@ use cell::{Cell, JobId, Priority, TaskId};
 use crate::pass::Pass;
 use crate::pass::disruption::Disruptions;
 use crate::pass::equivalence::ClassIndex;
-use crate::pass::evictable::{Evictable, Evictables};
+use crate::pass::evictable::{Evictable, Evictables, NOT_STARTED};
 use crate::pass::offers::{KeptOffers, NO_OFFER, Offers, Rank, Seen};
 use crate::stage::Costs;
 use crate::state::feasible::shortfall;
@@ -36,7 +37,7 @@ pub(crate) struct Ledger {
     /// Number of placed tasks that may be victims, by priority.
     victims: BTreeMap<Priority, usize>,
     disruptions: Disruptions,
-    evictables: Evictables,
+    pub(super) evictables: Evictables,
     offers: KeptOffers,
 }
 
@@ -106,6 +107,17 @@ impl Ledger {
 
     pub(crate) fn forget_offers(&mut self) {
         self.offers.forget_all();
+    }
+
+    /// Whether the disruption budgets allow evicting all these tasks.
+    pub(super) fn allows(&self, victims: &[&Evictable]) -> bool {
+        let mut counts: BTreeMap<JobId, u32> = BTreeMap::new();
+        for &(job, count) in victims.iter().flat_map(|victim| &victim.disrupts) {
+            *counts.entry(job).or_default() += count;
+        }
+        counts
+            .into_iter()
+            .all(|(job, count)| self.disruptions.left(job).is_none_or(|left| count <= left))
     }
 
     fn has_victims_below(&self, priority: Priority) -> bool {
@@ -198,8 +210,7 @@ pub(crate) fn cheapest(
         costs.arrange(&mut all, |it| std::slice::from_ref(&it.task));
         choose_victims(pass, &pass.class(class).demand, row, &all, &mut chosen).then_some(())?;
         chosen.sort_by_key(|&at| all[at].importance);
-        let rank =
-            rank_of(all[*chosen.last()?].importance, chosen.len() as u64, pass.tie(class, row));
+        let rank = Harm::of(&all, &chosen)?.rank(pass, pass.tie(class, row));
         let victims: Vec<TaskId> = chosen.iter().map(|&at| all[at].task).collect();
         Some(((costs.key(&victims), rank), Eviction { row, victims }))
     });
@@ -228,8 +239,9 @@ fn renewed_offers(
         None => {
             // Mostly some machine with a good tie-break needs only one victim of the lowest priority.
             let lowest = pass.ledger().victims.keys().next().copied().unwrap_or(priority);
+            let least = Harm { highest: lowest, count: 1, earliest_start_s: NOT_STARTED };
             let (of_class, ties) = (pass.class(class), pass.row_ties[..machine_count].iter());
-            offers.bound_all(ties.map(|&tie| rank_of(lowest, 1, pass.tie_of(of_class, tie))));
+            offers.bound_all(ties.map(|&tie| least.rank(pass, pass.tie_of(of_class, tie))));
             offers.tries_left = Some(machine_count / TRIES_ONE_IN);
             Vec::new()
         }
@@ -241,10 +253,37 @@ fn renewed_offers(
     offers
 }
 
-/// Computes a rank. It compares first the priority of the most important victim, then the number of
-/// victims, then the tie-break of scores.
-fn rank_of(highest: Priority, count: u64, tie: u64) -> Rank {
-    u64::from(highest.get()) << 48 | count.min(0xff_ffff) << 24 | (0xff_ffff - tie)
+/// What Borg's rule compares of two sets of victims, in this order.
+#[derive(Clone, Copy)]
+struct Harm {
+    highest: Priority,
+    count: u64,
+    earliest_start_s: u64,
+}
+
+impl Harm {
+    /// `victims` are positions in `all`, the most important last.
+    fn of(all: &[Evictable], victims: &[usize]) -> Option<Self> {
+        Some(Self {
+            highest: all[*victims.last()?].importance,
+            count: victims.len() as u64,
+            earliest_start_s: victims.iter().map(|&position| all[position].started_s).min()?,
+        })
+    }
+
+    /// Packs the harm and the tie-break of scores, which has 24 bits, into a rank.
+    #[inline]
+    fn rank(self, pass: &Pass<'_, '_>, tie: u64) -> Rank {
+        let priority = u64::from(self.highest.get());
+        let untie = 0xff_ffff - tie;
+        if pass.snapshot.stakes().is_none() {
+            return priority << 48 | self.count.min(0xff_ffff) << 24 | untie;
+        }
+        priority << 55
+            | self.count.min(0x7ff) << 44
+            | (NOT_STARTED - self.earliest_start_s) << 11
+            | untie >> 13
+    }
 }
 
 /// Returns a lower bound for the rank of a preemption on a host, without choosing victims. It
@@ -280,8 +319,24 @@ fn bound(
         .take_while(|level| level.importance < priority)
         .find(|level| level.is_enough(missing));
     enough.map_or(NO_OFFER, |level| {
-        rank_of(level.importance, level.least_count(missing), pass.tie(class, row))
+        let least = Harm {
+            highest: level.importance,
+            count: level.least_count(missing),
+            earliest_start_s: level.latest_start_s,
+        };
+        least.rank(pass, pass.tie(class, row))
     })
+}
+
+/// Whether the tasks below a priority hold enough of a host for a class, apart from rules, GPUs and budgets.
+pub(super) fn may_make_room(
+    pass: &Pass<'_, '_>,
+    evictables: &mut Evictables,
+    class: ClassIndex,
+    priority: Priority,
+    row: usize,
+) -> bool {
+    bound(pass, evictables, class, priority, row) != NO_OFFER
 }
 
 /// Returns the exact rank of a preemption on a host. `victims` is scratch space.
@@ -299,10 +354,8 @@ fn rank(
     }
     let all = evictables.on(&pass.snapshot, row).below(priority);
     let is_enough = choose_victims(pass, &of_class.demand, row, all, victims);
-    let last = victims.last().filter(|_| is_enough);
-    last.map_or(NO_OFFER, |&last| {
-        rank_of(all[last].importance, victims.len() as u64, pass.tie(class, row))
-    })
+    let harm = Harm::of(all, victims).filter(|_| is_enough);
+    harm.map_or(NO_OFFER, |harm| harm.rank(pass, pass.tie(class, row)))
 }
 
 /// Whether the limits of production tasks leave room for the limit in `demand`. Evictions cannot

@@ -11,6 +11,9 @@ use crate::stage::{Costs, Queue};
 impl Pass<'_, '_> {
     /// Returns the best preemption for a task that fits nowhere.
     pub(super) fn preempt(&mut self, class: ClassIndex, task: TaskId) -> Option<Eviction> {
+        if self.stays_patient(class, task) {
+            return None;
+        }
         let priority = self.snapshot.cell.job(task.job).priority;
         let machines = 0..self.snapshot.machine_count();
         let eviction = if self.is_stopped || !self.preempts || !self.options.may_preempt {
@@ -27,8 +30,29 @@ impl Pass<'_, '_> {
             let cheapest = self.preempt_by_cost(class, task, rows);
             self.held_back.extend(cheapest.is_none().then_some(task).filter(|_| self.is_standing));
             return cheapest;
+        } else if let Some(objective) = self.options.objective {
+            return self.preempt_with_least_loss(&objective, class, task, eviction?);
         }
         eviction
+    }
+
+    /// Notes a placed task whose start is going to change its rank as a victim.
+    pub(super) fn await_start(&mut self, task: TaskId) {
+        let may_be_victim = !self.snapshot.cell.job(task.job).priority.band().is_prod();
+        if may_be_victim && self.snapshot.stakes().is_some() {
+            self.starting.push(task);
+        }
+    }
+
+    /// Forgets what is known about the victims on the hosts of tasks that may have started since the last pass.
+    pub(super) fn follow_starts(&mut self) {
+        for task in std::mem::take(&mut self.starting) {
+            let Some(at) = self.snapshot.placement(task) else { continue };
+            self.changed(at.row);
+            if evictable::started_s(&self.snapshot, task) == evictable::NOT_STARTED {
+                self.starting.push(task);
+            }
+        }
     }
 
     pub(super) fn requeue(&mut self, victims: &[(usize, TaskId)], queue: &mut Queue) {

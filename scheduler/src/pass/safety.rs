@@ -20,6 +20,7 @@ use crate::state::snapshot::Snapshot;
 /// What a pass keeps for the terms. A part that is switched off, or has no input, is `None`.
 #[derive(Debug)]
 pub(super) struct Safety {
+    emphasis: f32,
     replicas: Option<Replicas>,
     soft_counts: Option<SoftCounts>,
     /// A search fills these caches while it reads the pass.
@@ -30,9 +31,14 @@ pub(super) struct Safety {
 impl Safety {
     pub(super) fn new(snapshot: &Snapshot<'_>, parts: Parts) -> Self {
         Self {
+            emphasis: parts.emphasis(),
             replicas: (parts.spread && snapshot.cluster.is_none()).then(Replicas::default),
             soft_counts: parts.spread.then(|| SoftCounts::of(snapshot)).flatten(),
-            peaks: parts.peaks.then(|| Peaks::new(snapshot)).flatten().map(RefCell::new),
+            peaks: parts
+                .peaks
+                .then(|| Peaks::new(snapshot, parts.windows))
+                .flatten()
+                .map(RefCell::new),
             loads: parts.load.then(|| RefCell::new(Loads::new(snapshot.machine_count()))),
         }
     }
@@ -75,13 +81,15 @@ impl Pass<'_, '_> {
     ) {
         let Some(safety) = &mut self.safety else { return };
         safety.prepare(&self.snapshot, task);
+        let emphasis = safety.emphasis;
         let replicas = self.safety.as_ref().and_then(|safety| safety.replicas.as_ref());
         let Some(siblings) = replicas.and_then(|replicas| replicas.of(&self.snapshot, task.job))
         else {
             return;
         };
 
-        let cost = |row: &usize| siblings.around(self.snapshot.hosts.machine_row(*row)).cost();
+        let cost =
+            |row: &usize| siblings.around(self.snapshot.hosts.machine_row(*row)).cost(emphasis);
         rows.retain(|&row| self.key(class, row) > 0);
         let lowest = rows.iter().map(cost).fold(f32::INFINITY, f32::min);
         rows.retain(|row| cost(row) == lowest);
@@ -154,7 +162,7 @@ impl<'s, 'a, 'c> Terms<'s, 'a, 'c> {
 
     #[inline(always)]
     pub(super) fn spread(&self, row: usize) -> f32 {
-        self.crowding(row).map_or(0.0, Crowding::cost)
+        self.crowding(row).map_or(0.0, |crowding| crowding.cost(self.safety.emphasis))
     }
 
     #[inline(always)]
@@ -216,7 +224,8 @@ impl<'s, 'a, 'c> Terms<'s, 'a, 'c> {
             cost += own.load.cpu_cost_on(&machine.load, capacity.cpu as f32);
         }
         if capacity.ram > 0 && machine.load.bytes + own.load.bytes > capacity.ram as f32 {
-            cost += own.load.memory_cost_on(&machine.load, capacity.ram as f32);
+            cost +=
+                self.safety.emphasis * own.load.memory_cost_on(&machine.load, capacity.ram as f32);
         }
         cost
     }

@@ -87,6 +87,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     fn withdraw(&mut self, task: TaskId) {
         let turn = self.turn_of.remove(&task).expect("the task is in the queue");
         self.waiting.remove(&turn);
+        self.pass.end_patience(task);
         self.pass.learn_waiting(task, false);
         if self.has_backlog == Some(true) {
             self.pass.set_waiting(turn, task, false);
@@ -119,6 +120,8 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
     }
 
     fn pass(&mut self, now_ms: u64) -> Vec<Step> {
+        self.pass.follow_starts();
+        self.pass.begin_weighing();
         if self.waiting.is_empty() {
             return Vec::new();
         }
@@ -148,6 +151,7 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         let mut pass = SavedPass { installed: installed.collect(), ..SavedPass::default() };
         self.pass.save_shuffle(&mut pass);
         pass.learner = self.pass.learner.as_ref().map(|it| it.save());
+        pass.patience = self.pass.weighing.save();
         let (waiting, decision_count) = (self.waiting(), *decision_count);
         let given =
             self.waiting.range(..FIRST_OWN_TURN).take_while(|_| self.turn_count >= FIRST_OWN_TURN);
@@ -170,6 +174,9 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         if let Some((learner, saved)) = pass.learner.as_mut().zip(own.learner) {
             learner.restore(saved);
         }
+        if let Some(patience) = own.patience {
+            pass.restore_patience(patience, renamed);
+        }
         for (row, packages) in own.installed {
             pass.installed.entry(row).or_default().extend(packages.into_iter().map(Into::into));
             pass.changed(row);
@@ -178,6 +185,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
 
     fn waiting(&self) -> Vec<TaskId> {
         self.waiting.values().copied().collect()
+    }
+
+    fn wakes_at_ms(&self) -> Option<u64> {
+        self.pass.weighing.review_at_ms
     }
 
     fn take_held_back(&mut self) -> Vec<TaskId> {

@@ -1,7 +1,8 @@
 //! What a policy can do. Code outside of the registry asks for an ability, and never for a kind of policy.
 
-use super::{Base, Policy};
+use super::{Base, Policy, Weighs};
 use crate::pass::Examine;
+use crate::stage::Preemption;
 
 /// The system whose policy it is, as reports name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +41,8 @@ pub struct Abilities {
     pub learns: bool,
     /// It reads which jobs are services and what they have used, if the owner of the cell tells it.
     pub reads_services: bool,
+    /// It chooses between waiting, moving and evicting by what tasks stand to lose, if the owner of the cell tells it.
+    pub weighs_losses: bool,
     /// Its system.
     pub system: System,
 }
@@ -60,6 +63,9 @@ impl Policy {
         let parts = if let Base::Own(own) = &self.base { own.parts() } else { None };
         Abilities {
             learns,
+            weighs_losses: self.weighs != Weighs::Nothing
+                && self.preemption == Preemption::Policy
+                && self.victims().is_none(),
             reads_services: parts.is_some() || self.hooks.is_some(),
             honours_soft_rules: is_kube || parts.is_some_and(|parts| parts.spread),
             reclaims: !is_kube,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::{LazyLock, PoisonError, RwLock};
 
-use super::{Base, Own, Policy};
+use super::{Base, Own, Policy, Weighs};
 use crate::kube::fit::Strategy;
 use crate::kube::{Profile, Release};
 use crate::pass::Examine;
@@ -74,6 +74,12 @@ fn built_in() -> Vec<Policy> {
             "prefers the least used machine, in the style of Koordinator, and spreads replicas",
             Parts::LOAD_AWARE,
         ),
+        least_loss(
+            "least-loss",
+            "shape-fit-2 that waits, moves or evicts in a full cell, whichever loses least",
+            Parts::LEAST_LOSS,
+            Weighs::VictimsAndWaiting,
+        ),
     ]);
     all
 }
@@ -87,19 +93,35 @@ fn of_parts(name: &'static str, about: &'static str, parts: Parts) -> Policy {
     }
 }
 
-/// `shape-fit-2` without one of its parts. These policies are found by name, but are in no list, so no live cell takes them.
-pub(super) static ABLATIONS: LazyLock<[Policy; 4]> = LazyLock::new(|| {
+fn least_loss(name: &'static str, about: &'static str, parts: Parts, weighs: Weighs) -> Policy {
+    Policy { weighs, ..of_parts(name, about, parts) }
+}
+
+/// `shape-fit-2` or `least-loss` without one of its parts. These policies are found by name, but are in no list, so no live cell takes them.
+pub(super) static ABLATIONS: LazyLock<[Policy; 6]> = LazyLock::new(|| {
     let about = "shape-fit-2 without one of its four parts";
     [
         of_parts("shape-fit-2-no-room", about, Parts { room: false, ..Parts::ALL }),
         of_parts("shape-fit-2-no-spread", about, Parts { spread: false, ..Parts::ALL }),
         of_parts("shape-fit-2-no-peaks", about, Parts { peaks: false, ..Parts::ALL }),
         of_parts("shape-fit-2-no-empty", about, Parts { empty: false, ..Parts::ALL }),
+        least_loss(
+            "least-loss-no-waiting",
+            "least-loss that evicts at once",
+            Parts::LEAST_LOSS,
+            Weighs::Victims,
+        ),
+        least_loss(
+            "least-loss-no-windows",
+            "least-loss that adds up hourly peaks",
+            Parts::ALL,
+            Weighs::VictimsAndWaiting,
+        ),
     ]
 });
 
 /// Names that became built in after version 0.4. A program may already have a policy of such a name, which then takes its place.
-const NEWER_NAMES: [&str; 2] = ["shape-fit-2", "load-aware"];
+const NEWER_NAMES: [&str; 3] = ["shape-fit-2", "load-aware", "least-loss"];
 
 /// Returns the policies of other systems and papers. Their queue is first-in-first-out inside a priority.
 fn peers() -> Vec<Policy> {

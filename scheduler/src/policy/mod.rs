@@ -61,6 +61,7 @@ pub struct Policy {
     hooks: Option<Arc<Hooks>>,
     ordering: Option<Ordering>,
     preemption: Preemption,
+    weighs: Weighs,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
@@ -69,6 +70,14 @@ pub struct Policy {
     pub examine: Examine,
     /// The order of the queue.
     pub queue: QueueOrder,
+}
+
+/// The alternatives that a policy compares by their [loss](crate::loss), when a task fits nowhere.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Weighs {
+    Nothing,
+    Victims,
+    VictimsAndWaiting,
 }
 
 /// The error for a name that no policy has.
@@ -100,6 +109,7 @@ impl Policy {
             hooks: None,
             ordering: None,
             preemption: Preemption::Policy,
+            weighs: Weighs::Nothing,
             weights: Weights::BASE_ONLY,
             examine: Examine::All,
             queue: QueueOrder::RoundRobin,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cell::TaskId;
 
-use super::{Base, Policy};
+use super::{Base, Policy, Weighs};
 use crate::dispatch::{DecisionTime, Dispatch, Schedulers, Serial, SharedState};
 use crate::hooks::Hooks;
 use crate::kube::Reason;
@@ -14,6 +14,7 @@ use crate::kube_pass::driver::Driver;
 use crate::kube_pass::extender::Extensions;
 use crate::kube_pass::standing::Standing;
 use crate::kube_pass::{self, Model};
+use crate::loss::Objective;
 use crate::maintain::{Autoscaler, Maintain, Rules};
 use crate::pass::Setup;
 use crate::peers::fragmentation::Fragmentation;
@@ -71,6 +72,7 @@ pub(crate) struct Stages {
     pub schedule: Option<Arc<dyn Schedule>>,
     pub preemption: Preemption,
     pub victims: Option<Arc<dyn Victims>>,
+    pub objective: Option<Objective>,
     pub maintain: Vec<Box<dyn Maintain>>,
     pub listen: Option<Arc<dyn Listen>>,
 }
@@ -95,6 +97,10 @@ impl Stages {
             schedule: with(&["order", "schedule"]).map(|it| it as _).or(by_size.map(|it| it as _)),
             preemption: policy.preemption,
             victims,
+            objective: policy
+                .abilities()
+                .weighs_losses
+                .then(|| Objective::new(snapshot, policy.weighs == Weighs::VictimsAndWaiting)),
             maintain: with(&["reserve", "peak", "timer", "resize", "provision"])
                 .map(|it| Box::new(it) as _)
                 .into_iter()
@@ -135,6 +141,7 @@ impl<'a> PassOptions<'a> {
             is_by_submission,
             order,
             victims,
+            objective: stages.objective,
             may_preempt,
         };
         (policy.place(snapshot, options), stages)

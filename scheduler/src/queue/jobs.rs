@@ -18,6 +18,7 @@ use cell::{Cell, Constraint, JobId, Priority, TaskId, UserId};
 use super::calendar::{Calendar, Reservation};
 use super::fit::{Room, Shape, plus, times};
 use super::{Discipline, Round, Schedule, Ticket};
+use crate::loss::Objective;
 use crate::stage::{Planner, Step, Victims};
 use crate::state::accounting::Accounting;
 use crate::state::job_state::has_own_rules;
@@ -123,6 +124,7 @@ pub struct JobQueue {
     pub(crate) takes_turns: bool,
     pub(crate) schedule: Option<Arc<dyn Schedule>>,
     pub(crate) victims: Option<Arc<dyn Victims>>,
+    pub(crate) objective: Option<Objective>,
     pub(super) wakes_at_ms: Option<u64>,
     /// Jobs whose turn it was in the last pass, and for which the policy found no room.
     pub(super) refused: BTreeSet<TaskId>,
@@ -169,6 +171,7 @@ impl JobQueue {
             takes_turns: false,
             schedule: None,
             victims: None,
+            objective: None,
             wakes_at_ms: None,
             refused: BTreeSet::new(),
             migrates: false,

@@ -23,6 +23,7 @@ mod fifo;
 mod fit;
 mod forecast;
 mod jobs;
+mod least_loss;
 mod reserve;
 mod round;
 mod sjf;

@@ -13,6 +13,7 @@ use super::calendar::Reservation;
 use super::fit::{Room, Rooms, free, holds, least, minus, open_rows, plus, rack_of, rows_of_racks};
 use super::jobs::Queued;
 use super::round::{Known, Round};
+use super::victims::GangPlan;
 use crate::stage::Step;
 
 /// What a job may take at most.
@@ -167,7 +168,7 @@ impl<'c> Round<'_, '_, 'c> {
     ) -> Option<Vec<TaskId>> {
         let mut refused_rows = BTreeSet::new();
         let rack = self.queue.entry(id).shape.rack;
-        while let Some((plan, victims)) =
+        while let Some(GangPlan { rooms: plan, victims }) =
             self.plan_with_victims(id, &limits.rows, &refused_rows, preempts)
         {
             if self.place_as_planned(id, limits.clone(), &plan, &victims) {

@@ -12,7 +12,14 @@ use cell::{JobId, JobKind, TaskId};
 use super::fit::{Room, Rooms, free, holds, minus, open_rows, plus, times};
 use super::jobs::Queued;
 use super::round::{Known, Round};
+use crate::loss::objective::next_review_ms;
 use crate::stage::{Costs, Step};
+
+/// The room that a gang takes, and the tasks that have to go for that.
+pub(super) struct GangPlan {
+    pub rooms: Rooms,
+    pub victims: Vec<TaskId>,
+}
 
 impl Round<'_, '_, '_> {
     /// Hands out all room of the queue to running and waiting jobs in an order, passing over those for which too
@@ -160,33 +167,50 @@ impl Round<'_, '_, '_> {
 
     /// Returns where a gang fits now within limits and without some rows, and who has to go for that.
     pub(super) fn plan_with_victims(
-        &self,
+        &mut self,
         id: Queued,
         limits: &BTreeMap<usize, Room>,
         without: &BTreeSet<usize>,
         preempts: bool,
-    ) -> Option<(Rooms, Vec<TaskId>)> {
+    ) -> Option<GangPlan> {
         let (entry, snapshot) = (self.queue.entry(id), self.snapshot());
         let fit = |more: &_| {
             let mut rooms = self.rooms(limits, more);
             rooms.retain(|(row, _)| !without.contains(row));
             entry.shape.fit(snapshot, entry.tasks[0].job, rooms)
         };
+        let rooms = fit(&BTreeMap::new());
+        if rooms.is_some() || !preempts {
+            return Some(GangPlan { rooms: rooms?, victims: Vec::new() });
+        }
+
+        let victims = self.possible_victims(entry.tasks[0]);
+        let plan_from = |victims| self.plan_from(victims, &fit);
+        let Some(objective) = self.queue.objective else { return plan_from(victims) };
+        let by_kueue = plan_from(victims.clone())?;
+        let plan = self.least_loss_plan(&objective, id, &victims, by_kueue, &plan_from);
+        if plan.is_none() {
+            self.wake_at(next_review_ms(snapshot));
+        }
+        plan
+    }
+
+    /// Takes the first victims until a gang fits, and then spares those that it does not need.
+    fn plan_from(
+        &self,
+        mut victims: Vec<Vec<TaskId>>,
+        fit: &dyn Fn(&BTreeMap<usize, Room>) -> Option<Rooms>,
+    ) -> Option<GangPlan> {
         let with = |victims: &[Vec<TaskId>]| {
             let mut freed = BTreeMap::new();
             self.count_room(&mut freed, victims.iter().flatten().copied(), 1);
             freed
         };
-        let mut plan = fit(&BTreeMap::new());
-        if plan.is_some() || !preempts {
-            return plan.zip(Some(Vec::new()));
-        }
-        let mut victims = self.possible_victims(entry.tasks[0]);
         fit(&with(&victims))?;
         let counts: Vec<usize> = (0..victims.len()).collect();
         victims.truncate(counts.partition_point(|&count| fit(&with(&victims[..count])).is_none()));
         let (mut freed, mut needed) = (with(&victims), Vec::new());
-        plan = fit(&freed);
+        let mut rooms = fit(&freed);
         for tasks in victims.into_iter().rev() {
             self.count_room(&mut freed, tasks.iter().copied(), -1);
             match fit(&freed) {
@@ -194,10 +218,10 @@ impl Round<'_, '_, '_> {
                     self.count_room(&mut freed, tasks.iter().copied(), 1);
                     needed.extend(tasks);
                 }
-                found => plan = found,
+                found => rooms = found,
             }
         }
-        plan.zip(Some(needed))
+        Some(GangPlan { rooms: rooms?, victims: needed })
     }
 
     /// Returns the gangs and single tasks that may be preempted, the first to go first.

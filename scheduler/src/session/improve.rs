@@ -87,11 +87,11 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         costs.sum(victims).is_infinite()
     }
 
-    /// Whether a search may choose victims, which it may not if a named rule of preemption does. This is unstable.
+    /// Whether a search may choose victims, which it may not if a named rule of preemption or the policy's objective does. This is unstable.
     #[doc(hidden)]
     #[must_use]
     pub fn leaves_victims_to_search(&self) -> bool {
-        self.stages.preemption == Preemption::Policy
+        self.stages.preemption == Preemption::Policy && self.stages.objective.is_none()
     }
 
     /// Adds a task to the queue again that was admitted before. This is unstable.

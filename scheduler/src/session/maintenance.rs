@@ -1,15 +1,17 @@
 //! The stage that looks after running tasks, for the owner of the cell. These methods are unstable.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cell::TaskId;
 
 use super::Session;
+use crate::loss::objective::{next_review_ms, stake_of};
 use crate::maintain::{JobKey, JobUse, Size};
 use crate::migration::{self, Clearing, MoveLimits};
 use crate::queue::JobQueue;
-use crate::stage::{Move, Queue, QueueOrder, Rental, Resize};
+use crate::stage::{Move, Queue, QueueOrder, Rental, Resize, Step};
 
 #[doc(hidden)]
 impl Session<'_, '_> {
@@ -61,7 +63,29 @@ impl Session<'_, '_> {
         let groups = tasks.chunks(1).chain(jobs.into_iter().flat_map(JobQueue::refused_gangs));
         let is_open = |task, row| jobs.is_none_or(|it| it.leaves_open(task, row));
         let Some(planner) = self.placer.planner() else { return Vec::new() };
-        migration::plan(planner, groups, limits, &is_open, self.now_ms)
+        let plan =
+            migration::plan(planner, groups, limits, self.stages.objective, &is_open, self.now_ms);
+        self.review_moves_at_ms = plan.has_patient_tasks.then(|| next_review_ms(self.snapshot()));
+        plan.all
+    }
+
+    /// Returns the victims of the pass that has just ended which have another place, and lose less if the owner moves them there.
+    pub fn victims_to_move(&self, steps: &[Step]) -> BTreeSet<TaskId> {
+        let snapshot = self.snapshot();
+        let move_count_max = snapshot.stakes().map_or(0, |stakes| stakes.victim_moves_left());
+        let Some(objective) = self.stages.objective.filter(|_| move_count_max > 0) else {
+            return BTreeSet::new();
+        };
+        let saving = |step: &Step| {
+            let Step::Evicted { task, .. } = *step else { return None };
+            snapshot.placement(task)?;
+            let stake = stake_of(snapshot, task);
+            let saving = objective.of_eviction(snapshot, task, &stake)
+                - objective.of_move(snapshot, task, &stake)?;
+            (saving > 0.0).then_some((Reverse(saving.to_bits()), task))
+        };
+        let by_saving: BTreeSet<_> = steps.iter().filter_map(saving).collect();
+        by_saving.into_iter().take(move_count_max).map(|(_, task)| task).collect()
     }
 
     /// Tells what all jobs have used in a window of five minutes, and returns the sizes that they should have.

@@ -46,6 +46,8 @@ pub struct Session<'a, 'c> {
     admission: Admission,
     master: Option<MasterRules>,
     need_cache: NeedCache,
+    /// When to look again at the tasks that have waited rather than move others since the last pass.
+    review_moves_at_ms: Option<u64>,
     /// Events of which the stages have not heard yet.
     events: Vec<Event>,
     now_ms: u64,
@@ -83,6 +85,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             admission: Admission::default(),
             master: None,
             need_cache: NeedCache::default(),
+            review_moves_at_ms: None,
         }
     }
 
@@ -134,6 +137,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         queue.jobs_changed(self.snapshot().cell);
         queue.schedule.clone_from(&self.stages.schedule);
         queue.victims = self.stages.victims.clone().filter(|stage| stage.serves_gangs());
+        queue.objective = self.stages.objective;
         self.jobs = self.placer.keep_victims_out().then(|| Box::new(queue));
     }
 
@@ -307,6 +311,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             .into_iter()
             .chain(self.job_queue().and_then(JobQueue::wakes_at_ms))
             .chain(self.admission.wakes_at_ms())
+            .chain(self.review_moves_at_ms)
             .chain(self.master.as_ref().and_then(MasterRules::wakes_at_ms))
             .min()
     }
@@ -335,6 +340,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Tries to place the tasks in the queue. Those that find no place stay in it.
     pub fn pass(&mut self, now_ms: u64) -> Vec<Step> {
         self.flush_events();
+        self.review_moves_at_ms = None;
         self.requeue_stopped(now_ms);
         if let Some(admit) = &self.stages.admit {
             for Held { task, ticket, .. } in

@@ -7,7 +7,7 @@
 //! | [`Admit`] | when a task joins the queue | hooks |
 //! | [`Order`] | whose turn it is | `QueueOrder`, [`Ordering`], hooks; for whole jobs, a `queue::Discipline` |
 //! | [`Place`] | the host | `pass`, `kube_pass`, an external kube-scheduler |
-//! | [`Victims`] | who makes room | a [`Preemption`] rule or a hook; without one, the rules of the [`Place`] stage |
+//! | [`Victims`] | who makes room | a [`Preemption`] rule or a hook; without one, the objective in `loss`, or the rules of the [`Place`] stage |
 //! | `session::Improve` | better decisions than those of the pass | the optimizer's search |
 //! | `maintain::Maintain` | reservations, migrations, limits and numbers of running tasks | hooks, the autoscaler |
 //! | `migration` | which tasks move, so that one that fits nowhere can start | the same for every [`Place`] stage |
@@ -40,7 +40,7 @@ pub(crate) use self::plan::Picky;
 pub use self::plan::{Assignment, PendingLimit, Plan, Step};
 pub(crate) use self::roles::{Advising, KubeSettings, Planner, Reclaiming, RecordedCluster, Turns};
 pub use self::saved::Renamed;
-pub(crate) use self::saved::{SavedKube, SavedLearner, SavedPass, SavedPlace};
+pub(crate) use self::saved::{SavedKube, SavedLearner, SavedPass, SavedPatience, SavedPlace};
 pub use self::victims::Preemption;
 pub(crate) use self::victims::{Costs, RandomVictims, Victims, YoungestVictims};
 use crate::state::snapshot::Snapshot;

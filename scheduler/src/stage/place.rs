@@ -7,6 +7,7 @@ use cell::TaskId;
 use super::filters::{Filters, SharedRulesOnly};
 use super::roles::{Advising, KubeSettings, Planner, Reclaiming, RecordedCluster, Turns};
 use super::{Order, PendingLimit, Plan, QueueOrder, Renamed, SavedPlace, Step, Victims};
+use crate::loss::Objective;
 use crate::speed::Speed;
 use crate::state::snapshot::Snapshot;
 
@@ -21,6 +22,8 @@ pub(crate) struct Settings<'a> {
     pub is_by_submission: bool,
     pub order: Option<Arc<dyn Order>>,
     pub victims: Option<Arc<dyn Victims>>,
+    /// What chooses between victims and waiting, if no [`Victims`] stage does.
+    pub objective: Option<Objective>,
     /// Whether a task that finds no room may evict others.
     pub may_preempt: bool,
 }

@@ -40,6 +40,15 @@ pub(crate) struct SavedPass {
     pub installed: Vec<(usize, Vec<String>)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learner: Option<SavedLearner>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patience: Option<SavedPatience>,
+}
+
+/// The tasks that have chosen to wait under `least-loss`, and the time at which they decide again.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SavedPatience {
+    pub tasks: Vec<TaskId>,
+    pub review_at_ms: u64,
 }
 
 /// What `shape-fit` has learned.

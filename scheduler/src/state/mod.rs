@@ -12,6 +12,7 @@
 //! - `cluster_rules`: Kubernetes' filters as hard rules of the other policies.
 //! - `rule_summary`: what bounds and searches need to know of the rules beforehand.
 //! - `arrivals`, `services`: the shapes of past tasks, and the services with their past usage, for policies that learn.
+//! - `stakes`: how long each task has waited, and how much work it could lose.
 //! - `view`: the snapshot with its past, as hooks see it.
 
 pub(crate) mod accounting;
@@ -28,4 +29,5 @@ mod ports;
 pub(crate) mod rule_summary;
 pub(crate) mod services;
 pub(crate) mod snapshot;
+pub(crate) mod stakes;
 pub mod view;

@@ -27,6 +27,7 @@ use crate::state::job_state::Domains;
 use crate::state::ports::Ports;
 use crate::state::services::{Services, UsageHistory};
 use crate::state::snapshot::{Placement, Slot};
+use crate::state::stakes::Stakes;
 
 /// Hosts with their free resources and their tasks.
 #[derive(Clone, Debug)]
@@ -60,6 +61,7 @@ pub struct Occupancy {
     /// The services, if the owner has named them.
     pub(crate) services: Option<Arc<Services>>,
     usage_history: Option<Arc<dyn UsageHistory>>,
+    stakes: Option<Arc<dyn Stakes>>,
 }
 
 /// The placed tasks of a job.
@@ -120,6 +122,7 @@ impl Occupancy {
             recent: Arc::default(),
             services: None,
             usage_history: None,
+            stakes: None,
         }
     }
 
@@ -170,6 +173,16 @@ impl Occupancy {
 
     pub(crate) fn usage_history(&self) -> Option<&Arc<dyn UsageHistory>> {
         self.usage_history.as_ref()
+    }
+
+    /// Lets the passes that begin from now on read what each task stands to lose. This is unstable.
+    #[doc(hidden)]
+    pub fn set_stakes(&mut self, stakes: Option<Arc<dyn Stakes>>) {
+        self.stakes = stakes;
+    }
+
+    pub(crate) fn stakes(&self) -> Option<&dyn Stakes> {
+        self.stakes.as_deref()
     }
 
     pub(crate) fn push_host(

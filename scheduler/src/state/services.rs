@@ -10,6 +10,9 @@ use cell::{Cell, JobId, TaskId};
 /// The length of the usage history that policies read: a week.
 pub const HISTORY_HOURS: usize = 168;
 
+/// The length of the five-minute history that `least-loss` reads: two days.
+pub const HISTORY_WINDOWS: usize = 576;
+
 /// Seconds per hour.
 pub const HOUR_S: u64 = 3600;
 
@@ -48,6 +51,9 @@ pub trait UsageHistory: Debug + Send + Sync + RefUnwindSafe {
 
     /// Returns the peak of a series in an hour of the owner's clock; `None` if nothing was measured in that hour.
     fn peak(&self, series: usize, hour: u64) -> Option<Used>;
+
+    /// Returns the CPU of a series in one of the latest [`HISTORY_WINDOWS`] five-minute windows of the owner's clock.
+    fn milli_cpu_in_window(&self, series: usize, window: u64) -> Option<f32>;
 
     /// Returns the latest measurement of a series, unless it is older than a few minutes.
     fn latest(&self, series: usize) -> Option<Used>;

@@ -26,6 +26,7 @@ pub(crate) use crate::state::host::{Demand, HostInfo};
 pub(crate) use crate::state::hosts::Hosts;
 use crate::state::occupancy::Occupancy;
 use crate::state::services::{Services, UsageHistory};
+use crate::state::stakes::Stakes;
 use crate::state::view::Timeline;
 
 /// A machine of a snapshot. Cell compaction also packs onto copies of a cell's machines.
@@ -208,6 +209,12 @@ impl<'c> Snapshot<'c> {
     #[doc(hidden)]
     pub fn set_usage_history(&mut self, history: Option<Arc<dyn UsageHistory>>) {
         self.occupancy.set_usage_history(history);
+    }
+
+    /// Lets the passes that begin from now on read what each task stands to lose. This is unstable.
+    #[doc(hidden)]
+    pub fn set_stakes(&mut self, stakes: Option<Arc<dyn Stakes>>) {
+        self.occupancy.set_stakes(stakes);
     }
 
     /// Returns the occupancy, to be kept while the cell changes. Copies nothing.

@@ -179,7 +179,8 @@ proptest! {
         accounting in proptest::sample::select(ACCOUNTINGS.to_vec()),
     ) {
         let cell = text.build();
-        for policy in borg_policies() {
+        // `least-loss` has another rule, for which `scheduler/src/loss/cover.rs` has the oracle.
+        for policy in borg_policies().into_iter().filter(|policy| !policy.abilities().weighs_losses) {
             let options = options(policy, seed);
             let empty = Snapshot::empty(&cell, &Slot::all(&cell), accounting);
             // The less important tasks are placed first, so that the others have

@@ -6,7 +6,7 @@ use borglet_agent::fake::FakeBorglet;
 use cell::TaskId;
 use cell::borglet::Incarnation;
 use cell::live::{Health, Phase, State, Timestamp};
-use scheduler::{PassOptions, QueueOrder, Snapshot, Speed, pass, policies};
+use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed, pass};
 
 /// Returns what has not converged yet; `None` if everything has.
 #[must_use]
@@ -52,7 +52,11 @@ pub fn missing(
         .filter_map(|key| state.task_id(key))
         .filter(|id| !state.is_queued(id.job))
         .collect();
-    let policy = policies().swap_remove(0);
+    let policy =
+        Policy::by_name(&state.settings().policy).expect("the master has checked the name");
+    // A task that has chosen to wait has converged.
+    let occupancy = borgmaster_core::with_stakes(Occupancy::clone(snapshot), state, now, &policy);
+    let snapshot = &Snapshot::resume(state.cell(), occupancy);
     let queue = borgmaster_core::ask::queue(state, now, &policy, 0);
     if let Some(row) = queue.jobs.iter().find(|row| row.reason == "starts") {
         return Some(format!("{} is in the batch queue, but could start", row.job));

@@ -302,7 +302,7 @@ impl World {
                 think_ms_max,
                 random,
                 script,
-                vec![machines.addition(), Op::Configure(settings())],
+                vec![machines.addition(), Op::Configure(settings(&options))],
             )
         });
         let oracle = Oracle::new(&options.mutations);
@@ -483,7 +483,7 @@ impl World {
                     Ask::Read => Input::Read { token },
                 }
             }
-            ToMaster::Settings => Input::Own(Op::Configure(settings())),
+            ToMaster::Settings => Input::Own(Op::Configure(settings(&self.options))),
             ToMaster::Report(machine, report) => {
                 return self.shard(id, ShardInput::Report(machine, report));
             }
@@ -643,8 +643,11 @@ impl World {
 }
 
 /// Returns the cell's settings, which its first leader proposes.
-fn settings() -> Settings {
+fn settings(options: &Options) -> Settings {
+    // Runs whose seeds are multiples of 4 may begin with a replica that is too old for `least-loss`.
+    let weighs_losses = matches!(options.seed % 4, 1 | 2) && options.mutations.rules_max() >= 6;
     Settings {
+        policy: if weighs_losses { "least-loss".to_owned() } else { Settings::default().policy },
         cell_name: "sim".to_owned(),
         admins: vec![tasks::USERS[0].to_owned()],
         lost_evictions_per_second: 5,

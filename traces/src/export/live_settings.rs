@@ -85,7 +85,7 @@ impl ExportSettings {
         let options: [(&str, Value); 8] = [
             ("warm_up", time(0)),
             ("drain", true.into()),
-            ("rules", "master".into()),
+            ("rules", if state.rules() >= 6 { "master-6" } else { "master" }.into()),
             ("policy", state.settings().policy.clone().into()),
             ("queue", queue.discipline.as_deref().unwrap_or("policy").into()),
             (

@@ -5,6 +5,7 @@
 //! [`cell::live::view`]. The same state gives the same answer, wherever it is asked.
 
 mod fits;
+mod losses;
 mod plan;
 mod queue;
 mod status;
@@ -17,7 +18,7 @@ use scheduler::{PassOptions, Policy, Snapshot, Speed};
 pub use fits::fits;
 pub use plan::{Files, plan};
 pub use queue::queue;
-pub use why::{why, why_at, why_with_usage};
+pub use why::{LeaderKnowledge, why, why_at, why_of_leader};
 
 use crate::occupancy::present_occupancy;
 

@@ -14,6 +14,7 @@ use scheduler::Policy;
 use super::{count, pass_options};
 use crate::LivePass;
 use crate::occupancy::present_occupancy;
+use crate::stakes::with_stakes;
 
 /// Jobs of files, and who would apply them how.
 #[derive(Debug)]
@@ -121,7 +122,10 @@ fn place(state: &State, jobs: &mut [JobPlan], policy: &Policy, seed: u64) {
     if tasks.is_empty() {
         return;
     }
-    let (occupancy, options) = (present_occupancy(state), pass_options(policy, seed));
+    let (occupancy, options) = (
+        with_stakes(present_occupancy(state), state, state.now(), policy),
+        pass_options(policy, seed),
+    );
     let mut without_room: BTreeSet<TaskId> = tasks.iter().copied().collect();
     for found in LivePass::new(state, &tasks).run(state.cell(), occupancy, &tasks, &options) {
         without_room.remove(&found.task);

@@ -12,6 +12,7 @@ use scheduler::queue::Reason;
 use super::{count, pass_options};
 use crate::job_queue::QueuePass;
 use crate::occupancy::present_occupancy;
+use crate::stakes::with_stakes;
 
 /// Most rows of an answer, and most machines in a row, so that it fits into a message.
 const ROW_COUNT_MAX: usize = 1000;
@@ -52,7 +53,8 @@ pub(super) fn rows(
             ..QueuedJob::default()
         }
     };
-    let (pass, occupancy) = (QueuePass::new(state, now), present_occupancy(state));
+    let (pass, occupancy) =
+        (QueuePass::new(state, now), with_stakes(present_occupancy(state), state, now, policy));
     let machines: Vec<_> =
         (0..occupancy.machine_count()).map(|row| occupancy.slot(row).machine).collect();
     let offered: BTreeSet<TaskId> = pass.waiting().collect();

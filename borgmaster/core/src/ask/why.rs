@@ -16,10 +16,12 @@ use scheduler::internal::UsageHistory;
 use scheduler::why::{explain, explain_choice, in_kubernetes_words};
 use scheduler::{Occupancy, Policy, Snapshot};
 
-use super::{count, pass_options, reasons};
+use super::{count, losses, pass_options, reasons};
 use crate::LivePass;
 use crate::job_queue::QueuePass;
 use crate::occupancy::present_occupancy;
+use crate::preemptions::PreemptionNote;
+use crate::stakes::with_stakes;
 
 /// Explains the task `JOB/INDEX`. What a pass would do is worked out under `policy`.
 ///
@@ -40,21 +42,31 @@ pub fn why_at(
     policy: &Policy,
     seed: u64,
 ) -> Result<Why, Rejected> {
-    why_with_usage(state, now, task, policy, seed, None)
+    why_of_leader(state, now, task, policy, seed, LeaderKnowledge::default())
 }
 
-/// Does the same as [`why_at`] with the past usage that the leader knows. This is unstable.
+/// What only the leader knows for an explanation. This is unstable.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct LeaderKnowledge {
+    /// The past usage of jobs.
+    pub usage: Option<Arc<dyn UsageHistory>>,
+    /// The latest decision to preempt the task.
+    pub preemption: Option<PreemptionNote>,
+}
+
+/// Does the same as [`why_at`] with what the leader knows. This is unstable.
 ///
 /// # Errors
 /// If there is no such task.
 #[doc(hidden)]
-pub fn why_with_usage(
+pub fn why_of_leader(
     state: &State,
     now: Timestamp,
     task: &str,
     policy: &Policy,
     seed: u64,
-    usage: Option<Arc<dyn UsageHistory>>,
+    LeaderKnowledge { usage, preemption }: LeaderKnowledge,
 ) -> Result<Why, Rejected> {
     let unknown = || Rejected::Unknown { kind: "task".to_owned(), name: task.to_owned() };
     let id = state.task_named(task).ok_or_else(unknown)?;
@@ -86,10 +98,14 @@ pub fn why_with_usage(
     if why.phase == PhaseKind::Assigned {
         why.notes.extend(kept_off(state, now.max(state.now()), id, policy, seed));
     }
+    why.notes.extend(preemption.iter().flat_map(|note| losses::of_victim(state, id, note)));
+    if why.phase == PhaseKind::Pending && state.is_eligible(state.key(id), now.max(state.now())) {
+        why.notes.extend(losses::of_waiting_task(state, now.max(state.now()), id, policy, seed));
+    }
     why.notes.extend(choice(state, id, policy, seed, usage.clone()));
     lines.extend(why.notes.iter().cloned());
     if why.phase == PhaseKind::Pending {
-        let mut occupancy = present_occupancy(state);
+        let mut occupancy = with_stakes(present_occupancy(state), state, now, policy);
         let closed: Vec<MachineId> = state.closed_to_owner(id.job).collect();
         for (row, (machine, _)) in
             state.machines().filter(|(_, record)| !record.is_removed).enumerate()

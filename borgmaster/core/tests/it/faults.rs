@@ -125,7 +125,7 @@ fn a_restore_skips_job_numbers_only_if_the_state_is_another_cells() {
 
     let mut new = under_rules_4();
     new.run_ms(1_000);
-    new.own(Op::Adopt { rules: 5 });
+    new.own(Op::Adopt { rules: cell::live::RULES_NEWEST });
     restore(&mut new, &saved);
     new.apply("next", script(1, json!({}))).unwrap();
     assert!(new.job("next").uid > 1_000_000);

@@ -1,6 +1,6 @@
 //! A policy that learns, in a live cell.
 
-use borgmaster_core::ask::{why, why_with_usage};
+use borgmaster_core::ask::{LeaderKnowledge, why, why_of_leader};
 use cell::live::{Op, Settings};
 use scheduler::Policy;
 use serde_json::json;
@@ -172,9 +172,16 @@ fn the_leader_learns_usage_from_reports_and_explains_it() {
 
     let core = &local.master.core;
     let text = |usage| {
-        why_with_usage(core.state(), local.now(), "hungry-2/0", &core.policy(), 1, usage)
-            .unwrap()
-            .text
+        why_of_leader(
+            core.state(),
+            local.now(),
+            "hungry-2/0",
+            &core.policy(),
+            1,
+            LeaderKnowledge { usage, preemption: None },
+        )
+        .unwrap()
+        .text
     };
     let of_leader = text(core.usage_history());
     let worst = of_leader.lines().find(|line| line.contains("the worst")).unwrap();

@@ -6,6 +6,7 @@ mod broken_machines;
 mod cell_limits;
 mod faults;
 mod learning;
+mod least_loss;
 mod life;
 mod local;
 mod migration;

@@ -35,8 +35,12 @@ impl State {
     /// Returns the work that a move of a task would lose. That of a service is not lost.
     fn lost_ms(&self, id: TaskId, now: Timestamp) -> u64 {
         let Phase::Running { started_at: Some(at), .. } = self.record(id).phase else { return 0 };
-        let is_service = self.job_at(id.job).spec.run.restart == RestartPolicy::Always;
-        if is_service { 0 } else { now.since_ms(at) }
+        let run = &self.job_at(id.job).spec.run;
+        match run.extended().checkpoint_seconds {
+            _ if run.restart == RestartPolicy::Always => 0,
+            Some(seconds) => now.since_ms(at) % (u64::from(seconds) * 1000),
+            None => now.since_ms(at),
+        }
     }
 
     /// Returns whether the master may move a task for one of its own priority or above, as far as that depends on the task

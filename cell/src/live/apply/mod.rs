@@ -492,6 +492,11 @@ fn new_field(spec: &JobSpec, rules: u32) -> Option<&'static str> {
         ("run.wait_for_quota", 3, spec.run.wait_for_quota),
         ("run.max_surge", 3, spec.run.max_surge.is_some()),
         ("run.script", 5, rules < 5 && spec.run.extended().script.is_some()),
+        (
+            "run.checkpoint_seconds",
+            6,
+            rules < 6 && spec.run.extended().checkpoint_seconds.is_some(),
+        ),
         ("container.files", 3, spec.container.as_ref().is_some_and(|it| !it.files.is_empty())),
     ];
     let is_new = |(field, since, is_there)| (is_there && since > rules).then_some(field);

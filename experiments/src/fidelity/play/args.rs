@@ -121,7 +121,7 @@ impl FidelityArgs {
             trace: self.trace.clone().context("--trace is missing")?,
             reading,
             lenient: self.lenient,
-            rules: Some(RulesName::Master),
+            rules: Some(RulesName::Master6),
             queue: (!self.queue.is_empty()).then(|| self.queue.join(",")),
             weights: self.weights.clone(),
             half_life: self.half_life,
@@ -139,7 +139,7 @@ impl FidelityArgs {
     pub(super) fn of_prediction(&self) -> anyhow::Result<Run> {
         ensure!(self.grace_period.0 <= Duration::from_secs(5), "--grace-period is at most 5s");
         let config = RunConfig {
-            rules: Some(RulesName::Master),
+            rules: Some(RulesName::Master6),
             accounting: Some(fauxmaster::args::AccountingName::Limits),
             grace_period: Some(self.grace_period),
             start_delay: self.start_delay,

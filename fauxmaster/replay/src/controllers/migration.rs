@@ -9,7 +9,7 @@ use crate::kernel::Kernel;
 use crate::kernel::agenda::next_multiple;
 use crate::kernel::command::{Command, Place};
 use crate::kernel::tasks::Tasks;
-use crate::kernel::view::View;
+use crate::kernel::view::{Notice, View};
 use crate::scenario;
 
 const HOUR_US: u64 = 3_600_000_000;
@@ -75,12 +75,40 @@ impl Controller for Migration {
         }
     }
 
+    fn hear(&mut self, notice: Notice, kernel: &Kernel<'_, '_>) {
+        if let Notice::VictimMoved(task) = notice {
+            self.count_move(kernel, kernel.tasks().id(task));
+        }
+    }
+
+    fn moves_left(&self, kernel: &Kernel<'_, '_>) -> usize {
+        let budget = self.settings.budget.unwrap_or(kernel.machines().capacity().count);
+        let is_same_hour = self.state.hour == kernel.now_us() / HOUR_US;
+        let used = if is_same_hour { self.state.move_count } else { 0 };
+        usize::try_from(budget.saturating_sub(used)).unwrap_or(usize::MAX)
+    }
+
     fn save(&self, saved: &mut Saved) {
         saved.migration = self.state.clone();
     }
 }
 
 impl Migration {
+    fn count_move(&mut self, kernel: &Kernel<'_, '_>, task: TaskId) {
+        let now_us = kernel.now_us();
+        if self.state.hour != now_us / HOUR_US {
+            self.state.hour = now_us / HOUR_US;
+            self.state.move_count = 0;
+        }
+        self.state.move_count += 1;
+
+        let history = kernel.setup().history;
+        if history.cell.job(task.job).max_disrupted.is_some() {
+            let job = history.lives[history.number(task) as usize].key.job;
+            self.state.moving.push(OngoingMove { ends_us: now_us + self.settings.cost_us, job });
+        }
+    }
+
     fn search(&mut self, view: &mut View<'_, '_, '_>) -> Action {
         let now_us = view.now_us();
         if now_us < self.state.pauses_until_us {
@@ -89,13 +117,7 @@ impl Migration {
             }]);
         }
 
-        if self.state.hour != now_us / HOUR_US {
-            self.state.hour = now_us / HOUR_US;
-            self.state.move_count = 0;
-        }
-        let budget = self.settings.budget.unwrap_or(view.machines().capacity().count);
-        let moves_left =
-            usize::try_from(budget.saturating_sub(self.state.move_count)).unwrap_or(usize::MAX);
+        let moves_left = self.moves_left(view);
         if moves_left == 0 {
             return Action::last(vec![Command::RequestPass {
                 from_us: next_multiple(now_us, HOUR_US),
@@ -132,12 +154,7 @@ impl Migration {
 
         let pause_us = self.settings.cost_us;
         for &(task, _) in clearings.iter().flat_map(|clearing| &clearing.moves) {
-            self.state.move_count += 1;
-            if history.cell.job(task.job).max_disrupted.is_some() {
-                self.state
-                    .moving
-                    .push(OngoingMove { ends_us: now_us + pause_us, job: job_in_trace(task) });
-            }
+            self.count_move(view, task);
         }
 
         let places = |planned: Vec<(TaskId, Placement)>| {

@@ -77,6 +77,11 @@ pub(crate) trait Controller {
         false
     }
 
+    /// Returns how many tasks the controller lets the next pass move. It then hears of each [move](Notice::VictimMoved).
+    fn moves_left(&self, _kernel: &Kernel<'_, '_>) -> usize {
+        0
+    }
+
     /// Says what a drain can hope for from this controller, while tasks wait and no finite task runs.
     fn prospect(&self, _kernel: &Kernel<'_, '_>) -> Prospect {
         Prospect::Nothing

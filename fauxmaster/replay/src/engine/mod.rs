@@ -124,7 +124,9 @@ impl<'a, 'w> Engine<'a, 'w> {
             Item::Expected(event) => self.kernel.on_expected_event(event),
             Item::Timer(Timer::Decision) => self.kernel.decide()?,
             Item::Timer(Timer::Pass) => {
-                self.kernel.pass();
+                let moves_left =
+                    self.controllers.iter().map(|controller| controller.moves_left(&self.kernel));
+                self.kernel.pass(moves_left.sum());
                 self.run_controllers_that(Wake::InEachPass);
                 self.kernel.end_pass()?;
             }

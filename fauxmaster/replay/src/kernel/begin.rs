@@ -12,6 +12,7 @@ use super::agenda::Agenda;
 use super::books::Books;
 use super::machines::{MachineState, Machines, SavedMachines};
 use super::relations::{Dependencies, Families};
+use super::stakes::SharedStakes;
 use super::tasks::Tasks;
 use super::timeline::HookTimeline;
 use super::work::WorkCounter;
@@ -77,6 +78,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             HookTimeline::new(&setup, std::mem::take(&mut record.finished), &mut snapshot)
         });
         let past_usage = services::show(&setup, &mut snapshot);
+        let stakes = SharedStakes::attach(&setup, &mut snapshot);
         record.is_oracle |= setup.hooks.is_some_and(|hooks| hooks.noise().is_some());
         let counter_count = if setup.speed_classes.is_some() { history.lives.len() } else { 0 };
 
@@ -96,6 +98,7 @@ impl<'a, 'w> Kernel<'a, 'w> {
             resized: Vec::new(),
             timeline,
             past_usage,
+            stakes,
             notices: VecDeque::new(),
             watchdog: Watchdog::new(history),
             books: Books::new(&setup, watch, record.large_task),

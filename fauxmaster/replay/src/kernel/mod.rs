@@ -8,7 +8,7 @@
 //! | `agenda`, `tasks`, `machines`, `handover`, `pod_budgets`, `relations`, `work` | the state; each is a type that knows no kernel |
 //! | `command`, `apply`, `checks`, `view` | the interface to controllers |
 //! | `transitions` | the changes of state |
-//! | `session`, `timeline` | what the scheduler and its hooks are told |
+//! | `session`, `timeline`, `services`, `stakes` | what the scheduler and its hooks are told |
 //! | `books` | events, records, samples and the report, which change no decision |
 //! | `begin`, `pause`, `saved` | the first state, and the state between two stretches |
 //!
@@ -30,6 +30,7 @@ pub(crate) mod saved;
 mod services;
 mod session;
 mod setup;
+mod stakes;
 pub(crate) mod tasks;
 mod timeline;
 mod transitions;
@@ -54,6 +55,7 @@ use self::machines::Machines;
 use self::relations::{Dependencies, Families};
 use self::services::PastUsage;
 pub(crate) use self::setup::Setup;
+use self::stakes::SharedStakes;
 use self::tasks::Tasks;
 use self::timeline::HookTimeline;
 use self::view::Notice;
@@ -92,6 +94,8 @@ pub(crate) struct Kernel<'a, 'w> {
     /// `None` unless hooks or the rule of preemption read it.
     timeline: Option<HookTimeline>,
     past_usage: Option<Arc<PastUsage>>,
+    /// `None` unless the scheduler reads them.
+    stakes: Option<Arc<SharedStakes>>,
 
     /// The notices that the controllers have not heard yet.
     notices: VecDeque<Notice>,
@@ -230,6 +234,9 @@ impl Kernel<'_, '_> {
         if let Some(usage) = &self.past_usage {
             usage.set_time(now_us);
         }
+        if let Some(stakes) = &self.stakes {
+            stakes.set_time(now_us);
+        }
     }
 
     /// Lets time pass in which nothing happens.
@@ -337,17 +344,23 @@ impl Kernel<'_, '_> {
         }
     }
 
-    /// Shows hooks the current state of a task that waits or runs.
+    /// Shows the policy the current state of a task that waits or runs.
     fn show(&self, number: TaskNumber) {
         if let Some(timeline) = &self.timeline {
             timeline.show_task(&self.setup, &self.tasks, number, self.work_of(number));
         }
+        if let Some(stakes) = &self.stakes {
+            stakes.show(&self.setup, &self.tasks, number, self.work_of(number));
+        }
     }
 
-    /// Hides a task from hooks that neither waits nor runs any more.
+    /// Hides a task from the policy that neither waits nor runs any more.
     fn hide(&self, number: TaskNumber) {
         if let Some(timeline) = &self.timeline {
             timeline.hide_task(self.tasks.id(number));
+        }
+        if let Some(stakes) = &self.stakes {
+            stakes.hide(self.tasks.id(number));
         }
     }
 

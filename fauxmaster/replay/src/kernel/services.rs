@@ -207,6 +207,11 @@ impl UsageHistory for PastUsage {
         self.peak_within(series, hour * HOUR_US..((hour + 1) * HOUR_US).min(self.until_us()))
     }
 
+    fn milli_cpu_in_window(&self, series: usize, window: u64) -> Option<f32> {
+        let span_us = window * WINDOW_US..((window + 1) * WINDOW_US).min(self.until_us());
+        Some(self.peak_within(series, span_us)?.milli_cpu)
+    }
+
     fn latest(&self, series: usize) -> Option<Used> {
         self.peak_within(series, self.until_us().saturating_sub(WINDOW_US)..self.until_us())
     }

@@ -40,6 +40,8 @@ pub(crate) enum Notice {
         task: TaskNumber,
         machine: MachineId,
     },
+    /// A victim of a pass was moved instead of evicted.
+    VictimMoved(TaskNumber),
     /// A machine has come up, or has lost a task that had not started.
     RoomFreed(MachineId),
     Rented(MachineId),

@@ -80,6 +80,15 @@ pub(super) struct Loss {
     pub best_time_us: u64,
 }
 
+/// The running time since a running task's last checkpoint.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Unsaved {
+    /// The time from which the task works without a pause.
+    pub since_us: u64,
+    /// The unsaved running time at `since_us`.
+    pub time_us: u64,
+}
+
 /// The speed of a task, and its work in the current segment up to the last change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WorkCounter {
@@ -142,6 +151,11 @@ impl WorkCounter {
             best_us: scaled(ran_us, self.speed.current() / self.speed.best()),
             work_us: done.counted_work_us,
         }
+    }
+
+    pub(super) fn unsaved(&self, progress: &Progress) -> Unsaved {
+        let pause_left_us = progress.added_us.saturating_sub(self.paused_us);
+        Unsaved { since_us: self.counted_until_us + pause_left_us, time_us: self.unsaved.time_us }
     }
 
     /// Returns the effort of the last `time_us` of running at the current speed.

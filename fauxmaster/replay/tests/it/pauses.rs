@@ -1,5 +1,6 @@
 //! A pause changes nothing, under any policy and any discipline.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use cell::live::estimate::Estimator;
@@ -7,12 +8,12 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use replay::internal::replay_with_baseline;
 use replay::{
-    Autoscaling, DecisionTime, LimitsRule, Options, Paused, Report, ScaleRule, Scenario,
-    Schedulers, Start, Watch, Whole,
+    AfterEviction, Autoscaling, DecisionTime, LimitsRule, Options, Paused, Report, ScaleRule,
+    Scenario, Schedulers, Start, Watch, Whole,
 };
 use scheduler::own::Hooks;
 use scheduler::queue::DISCIPLINES;
-use scheduler::{Accounting, Examine, Ordering, Policy};
+use scheduler::{Accounting, Examine, Ordering, Policy, Speed};
 use traces::events::Happened;
 use traces::history::History;
 
@@ -96,6 +97,7 @@ fn setting() -> impl Strategy<Value = (Options, Scenario)> {
         "shape-fit",
         "shape-fit-2",
         "load-aware",
+        "least-loss",
         "kube-default",
         "kube-1.20",
     ]);
@@ -157,7 +159,7 @@ fn a_pause_changes_no_decision_that_depends_on_past_usage() {
             .unwrap();
     replay::internal::redeploy(&mut history, 86_400 * SECOND, 1).unwrap();
     let ratio = scheduler::UsageRatio { cpu_permille: 200, ram_permille: 500 };
-    for name in ["shape-fit-2", "load-aware"] {
+    for name in ["shape-fit-2", "load-aware", "least-loss"] {
         let options = Options::new(Policy::by_name(name).unwrap(), Accounting::RightSized(ratio));
         check(&history, &(options, Scenario::default()), 50_000 * SECOND);
     }
@@ -181,7 +183,43 @@ proptest! {
         history.gangs = has_gangs;
         let (has_master_rules, grace_s, start_s) = rules.unwrap_or_default();
         setting.1.has_master_rules = has_master_rules;
+        setting.1.has_rules_6 = has_master_rules && every_us.is_multiple_of(2);
         (setting.1.grace_us, setting.1.start_delay_us) = (grace_s * SECOND, start_s * SECOND);
         check(&history, &setting, every_us);
+    }
+}
+
+proptest! {
+    #![proptest_config(seeded(200))]
+
+    #[test]
+    fn neither_a_pause_nor_a_speed_up_changes_what_least_loss_decides(
+        drawn in drawn_of(60),
+        setting in setting(),
+        checkpoint_s in select(vec![0, 0, 37]),
+        start_s in select(vec![0, 0, 8]),
+        has_gangs in prop::bool::weighted(0.2),
+        every_us in 7 * SECOND..150 * SECOND,
+    ) {
+        let folder = tempfile::tempdir().unwrap();
+        drawn.write(folder.path());
+        let mut history = read(folder.path());
+        history.gangs = has_gangs;
+        let (mut options, mut scenario) = setting;
+        options.policy = Policy::by_name("least-loss").unwrap();
+        options.after_eviction = AfterEviction::Restart;
+        options.autoscaling = None;
+        scenario.checkpoint_every_us = NonZeroU64::new(checkpoint_s * SECOND);
+        scenario.start_delay_us = start_s * SECOND;
+
+        let events_under = |speed| {
+            let mut log = Log::default();
+            let mut whole = Whole { history: &history, pause_every_us: None };
+            replay::internal::try_replay(&mut whole, &Options { speed, ..options.clone() }, &scenario, &mut log, None).unwrap();
+            log.events
+        };
+        let plain = Speed { equivalence: false, cache: false, index: false };
+        prop_assert_eq!(events_under(plain), events_under(Speed::default()));
+        check(&history, &(options, scenario), every_us);
     }
 }

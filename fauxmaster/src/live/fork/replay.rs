@@ -13,6 +13,7 @@ use cell::live::{
 };
 use cell::spec::MachineSpec;
 use cell::{Host, JobKind, MachineId, TaskId};
+use scheduler::internal::PATIENCE_MS;
 use scheduler::{PassOptions, Speed};
 
 use super::ForkOptions;
@@ -26,6 +27,9 @@ const PASS_AFTER_MS: u64 = 100;
 
 /// Interval at which evictions are looked for, in milliseconds, as in a master.
 const ROUND_EVERY_MS: u64 = 500;
+
+/// Interval at which a task that has chosen to wait decides again, in milliseconds, as in a master.
+const REVIEW_EVERY_MS: u64 = 1000;
 
 /// An observation that a borglet will report later.
 #[derive(Clone, Debug)]
@@ -433,7 +437,9 @@ impl<'a> Replay<'a> {
         {
             self.last_migration = at;
             let options = self.pass_options();
-            for op in borgmaster_core::migrations(state, at, self.occupancy.get(state), &options) {
+            let occupancy = scheduler::Occupancy::clone(self.occupancy.get(state));
+            let occupancy = borgmaster_core::with_stakes(occupancy, state, at, &options.policy);
+            for op in borgmaster_core::migrations(state, at, &occupancy, &options) {
                 self.apply(at, vec![master_command(op)]);
             }
         }
@@ -470,7 +476,17 @@ impl<'a> Replay<'a> {
         self.pass_count += 1;
         let options = self.pass_options();
         let occupancy = scheduler::Occupancy::clone(self.occupancy.get(state));
+        let occupancy = borgmaster_core::with_stakes(occupancy, state, now, &options.policy);
         let plan = LivePass::new(state, &queue).run(state.cell(), occupancy, &queue, &options);
+        let may_have_chosen_to_wait = |&task: &TaskId| {
+            let Phase::Waiting { since, not_before, .. } = state.record(task).phase else {
+                return false;
+            };
+            now.since_ms(since.max(not_before)) < PATIENCE_MS
+        };
+        if options.policy.abilities().weighs_losses && queue.iter().any(may_have_chosen_to_wait) {
+            self.passes.insert(at.plus_ms(REVIEW_EVERY_MS));
+        }
         let assignments = plan.iter().filter_map(|found| {
             let victims = found.victims.iter().map(|&victim| {
                 // A victim that this plan itself has placed has no incarnation yet, so this

@@ -85,10 +85,17 @@ impl Choice {
     }
 }
 
-/// Returns all built-in policies, with more weight on Kubernetes' pass and on the optimizer.
+/// Returns all built-in policies, with more weight on Kubernetes' pass, `least-loss` and the optimizer.
 fn policies() -> Vec<String> {
     let built_in = scheduler::policies().into_iter().filter(|policy| !policy.is_own());
-    let more = ["kube-default", "kube-default", "kube-default+optimizer", "borg-hybrid+optimizer"];
+    let more = [
+        "kube-default",
+        "kube-default",
+        "kube-default+optimizer",
+        "borg-hybrid+optimizer",
+        "least-loss",
+        "least-loss+optimizer",
+    ];
     built_in.map(|policy| policy.name().to_owned()).chain(more.map(str::to_owned)).collect()
 }
 

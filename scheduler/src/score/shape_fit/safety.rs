@@ -24,12 +24,17 @@
 //! limit that has never been used is added. A task without a past counts as halfway between its charge and its limit.
 //! So peaks cost nothing on a machine that can serve the limits, unless tasks have exceeded their limits.
 //!
+//! `least-loss` has the same terms, but its peaks are the 576 five-minute windows of the past two days, because short bursts
+//! rarely coincide. A window is moved 15 % of the way to the two days' peak, gains 30 % of what the week's peak is higher, and
+//! then gains a margin of 25 %. It never rises above both the task's limit and its peak. A shared machine and the peaks
+//! of memory weigh 30 times as much as under `shape-fit-2`, so that CPU peaks rarely put two replicas together.
+//!
 //! The baseline `load-aware` has the same term for spreading, and [`load_cost`] instead of the other three.
 
 use std::ops::Range;
 
 use super::{Machine, Quote};
-use crate::state::services::{HISTORY_HOURS, Used};
+use crate::state::services::Used;
 
 pub(crate) const RECENT_WEIGHT: f64 = 0.9;
 pub(crate) const WIDE_DEPTH: f32 = 2.5;
@@ -44,6 +49,9 @@ const OVERLOAD: f32 = 1000.0;
 pub(crate) const OTHER_HOUR_DOUBT: f32 = 0.15;
 pub(crate) const UNUSED_LIMIT_DOUBT: f32 = 0.02;
 pub(crate) const NO_PAST_DOUBT: f32 = 0.5;
+const OTHER_DAY_DOUBT: f32 = 0.3;
+const WINDOW_MARGIN: f32 = 1.25;
+const WINDOW_EMPHASIS: f32 = 30.0;
 
 const EMPTY_MACHINE: f32 = 2.0;
 const SPARE_FIT_WEIGHT: f32 = 0.5;
@@ -63,6 +71,8 @@ pub(crate) struct Parts {
     pub room: bool,
     pub spread: bool,
     pub peaks: bool,
+    /// Whether the peaks are those of five-minute windows, as under `least-loss`.
+    pub windows: bool,
     pub empty: bool,
     /// Whether the present load counts instead of the free room, as under `load-aware`.
     pub load: bool,
@@ -70,9 +80,15 @@ pub(crate) struct Parts {
 
 impl Parts {
     pub(crate) const ALL: Self =
-        Self { room: true, spread: true, peaks: true, empty: true, load: false };
+        Self { room: true, spread: true, peaks: true, windows: false, empty: true, load: false };
+    pub(crate) const LEAST_LOSS: Self = Self { windows: true, ..Self::ALL };
     pub(crate) const LOAD_AWARE: Self =
-        Self { room: false, spread: true, peaks: false, empty: false, load: true };
+        Self { room: false, spread: true, peaks: false, windows: false, empty: false, load: true };
+
+    /// Returns the factor on the costs of a shared machine and of memory peaks.
+    pub(crate) const fn emphasis(self) -> f32 {
+        if self.windows { WINDOW_EMPHASIS } else { 1.0 }
+    }
 }
 
 /// The other replicas of a task's service, as seen from one machine.
@@ -88,10 +104,10 @@ pub(crate) struct Crowding {
 
 impl Crowding {
     #[inline(always)]
-    pub(crate) fn cost(self) -> f32 {
+    pub(crate) fn cost(self, emphasis: f32) -> f32 {
         // To share a machine is worse than any rack. Otherwise a rack of one machine would get half of a service.
         let same_machine = SAME_MACHINE + SAME_DOMAIN * larger(self.in_worst_domains - 1.0, 0.0);
-        (same_machine * self.on_machine + SAME_DOMAIN * self.in_domains)
+        (emphasis * same_machine * self.on_machine + SAME_DOMAIN * self.in_domains)
             * (CROWDING_FLOOR + 1.0 / (self.in_cell + 1.0))
     }
 }
@@ -99,8 +115,8 @@ impl Crowding {
 /// What a task or a machine is expected to use.
 #[derive(Clone, Debug)]
 pub(crate) struct Load {
-    /// The peak in each hour of the past week, the latest first.
-    pub milli_cpu: [f32; HISTORY_HOURS],
+    /// The peak in each hour of the past week, or the usage in each five-minute window of the past two days.
+    pub milli_cpu: Vec<f32>,
     pub bytes: f32,
 }
 
@@ -119,7 +135,9 @@ fn overload(share: f32) -> f32 {
 }
 
 impl Load {
-    pub(crate) const NONE: Self = Self { milli_cpu: [0.0; HISTORY_HOURS], bytes: 0.0 };
+    pub(crate) fn none(period_count: usize) -> Self {
+        Self { milli_cpu: vec![0.0; period_count], bytes: 0.0 }
+    }
 
     #[inline]
     pub(crate) fn add(&mut self, other: &Self) {
@@ -127,6 +145,24 @@ impl Load {
             *sum += peak;
         }
         self.bytes += other.bytes;
+    }
+
+    /// Does the same as [`Load::add`], but adds no more CPU than a ceiling in any period.
+    #[inline]
+    pub(crate) fn add_up_to(&mut self, other: &Self, ceiling_milli_cpu: f32) {
+        for (sum, &used) in self.milli_cpu.iter_mut().zip(&other.milli_cpu) {
+            *sum += if used < ceiling_milli_cpu { used } else { ceiling_milli_cpu };
+        }
+        self.bytes += other.bytes;
+    }
+
+    /// Turns the measured usage of five-minute windows into what is expected.
+    pub(crate) fn add_doubt_to_windows(&mut self, peak_of_week_milli_cpu: f32) {
+        let peak = self.peak_milli_cpu();
+        let of_other_days = OTHER_DAY_DOUBT * larger(peak_of_week_milli_cpu - peak, 0.0);
+        for used in &mut self.milli_cpu {
+            *used = WINDOW_MARGIN * (*used + OTHER_HOUR_DOUBT * (peak - *used) + of_other_days);
+        }
     }
 
     pub(crate) fn peak_milli_cpu(&self) -> f32 {

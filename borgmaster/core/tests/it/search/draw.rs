@@ -224,7 +224,7 @@ impl Draw {
             stop_after_disconnect_seconds: self.rarely(12, &[5]),
         };
         // No other crate can write this type out, so the number of its fields stands in for that.
-        let [_, _, _, _, _, _, _] = ExtendedRun::ALL_FIELDS;
+        let [_, _, _, _, _, _, _, _] = ExtendedRun::ALL_FIELDS;
         let mut extended = ExtendedRun::default();
         extended.max_running = self.rarely(5, &[1, 2, 3]);
         extended.at_most_once = run.restart == RestartPolicy::Never && self.one_in(2);
@@ -232,6 +232,7 @@ impl Draw {
         extended.working_directory = self.rarely(16, &["/work".to_owned()]);
         extended.output = self.rarely(16, &["/out".to_owned()]);
         extended.error_output = self.rarely(16, &["/err".to_owned()]);
+        extended.checkpoint_seconds = extended.output.as_ref().map(|_| 60);
         run.set_extended(&extended);
         run
     }

@@ -6,6 +6,7 @@ use traces::events::TaskEventKind;
 use traces::history::TaskNumber;
 
 use crate::kernel::command::Place;
+use crate::kernel::view::Notice;
 use crate::kernel::{Kernel, checks};
 use crate::metrics::event::TaskEvent;
 use crate::records::EndCause;
@@ -65,6 +66,22 @@ impl Kernel<'_, '_> {
         }
         self.trace_event(task, TaskEventKind::Evict, Some(old_machine));
         self.start_without_wait(task, machine);
+    }
+
+    /// Begins to move a victim for which the pass has another place. Returns false if the task may not move.
+    pub(in crate::kernel) fn stop_for_move(&mut self, task: TaskNumber) -> bool {
+        let may_move = self.tasks[task].is_running() && checks::disruption(self, task, 1).is_ok();
+        let Some(migration) = self.setup.scenario.migration.filter(|_| may_move) else {
+            return false;
+        };
+
+        *self.moved_now.entry(self.tasks.id(task).job).or_default() += 1;
+        let old_machine = self.end_attempt(task, EndCause::Migrated, migration.cost_us);
+        self.trace_event(task, TaskEventKind::Evict, Some(old_machine));
+        self.trace_event(task, TaskEventKind::Submit, None);
+        self.begin_wait(task);
+        self.notify(Notice::VictimMoved(task));
+        true
     }
 
     /// Submits a task that the scheduler has on a machine, and starts it in the same instant.

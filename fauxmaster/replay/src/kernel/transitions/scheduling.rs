@@ -162,8 +162,9 @@ impl Kernel<'_, '_> {
         );
     }
 
-    /// Lets the policy place the waiting tasks, and carries out its steps.
-    pub(crate) fn pass(&mut self) {
+    /// Lets the policy place the waiting tasks, and carries out its steps. A policy that weighs losses may move up to
+    /// `move_count_max` of its victims instead of evicting them.
+    pub(crate) fn pass(&mut self, move_count_max: usize) {
         if self.setup.scenario.is_recorded {
             return self.decide_as_recorded();
         }
@@ -172,10 +173,20 @@ impl Kernel<'_, '_> {
         if let Some(budgets) = self.tasks.pod_budgets() {
             self.session.set_disruptions_allowed(budgets.all_allowed(self.now_us));
         }
+        if let Some(stakes) = &self.stakes {
+            stakes.allow_victim_moves(move_count_max);
+        }
+
+        let steps = self.session.pass(self.now_ms());
+        let mut to_move = self.session.victims_to_move(&steps);
         let mut homeless: BTreeMap<TaskId, Victim> = BTreeMap::new();
-        for step in self.session.pass(self.now_ms()) {
+        for step in steps {
             match step {
-                Step::Evicted { task, by } => _ = homeless.insert(task, self.preempt(task, by)),
+                Step::Evicted { task, by } => {
+                    if !(to_move.remove(&task) && self.stop_for_move(self.tasks.number(task))) {
+                        homeless.insert(task, self.preempt(task, by));
+                    }
+                }
                 Step::Placed { task, row } => {
                     let number = self.tasks.number(task);
                     if homeless.remove(&task) == Some(Victim::WasRunning) {

@@ -1,0 +1,140 @@
+//! The leader's notes about its latest preemptions under `least-loss`, from which `why` tells a victim's owner the alternatives.
+//!
+//! The notes change no decision, and are not replicated.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use cell::borglet::{Incarnation, TaskKey};
+use cell::live::State;
+use cell::{MachineId, TaskId};
+use scheduler::internal::{Alternatives, Patience, Way};
+
+use crate::Core;
+use crate::plan::Origin;
+
+/// The maximum number of victims with a note. Each takes a few hundred bytes.
+const NOTE_COUNT_MAX: usize = 10_000;
+
+/// The maximum number of tasks and of machines that a note names for one alternative.
+const NAME_COUNT_MAX: usize = 3;
+
+/// The alternatives of one decision, with names instead of the numbers of one pass.
+#[derive(Clone, Debug)]
+pub(crate) struct Decision {
+    /// The task that needed room.
+    pub(crate) task: String,
+    pub(crate) waiting_loss: f64,
+    pub(crate) patience: Patience,
+    /// The cheapest first.
+    pub(crate) ways: Vec<NamedWay>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct NamedWay {
+    pub is_move: bool,
+    pub tasks: Names,
+    pub machines: Names,
+    pub loss: f64,
+}
+
+/// The first few of some names.
+#[derive(Clone, Debug)]
+pub(crate) struct Names {
+    pub first: Vec<String>,
+    pub count: usize,
+}
+
+impl Decision {
+    /// `has_task` says whether the state still has the task that the pass saw under an id.
+    pub(crate) fn new(
+        state: &State,
+        alternatives: &Alternatives,
+        has_task: impl Fn(TaskId) -> bool,
+    ) -> Self {
+        let task_name = |&task: &TaskId| {
+            if has_task(task) { state.task_name(task) } else { "a task that has ended".to_owned() }
+        };
+        let machine_name = |&machine: &MachineId| state.machine_at(machine).spec.name.clone();
+        let named = |way: &Way| NamedWay {
+            is_move: way.is_move,
+            tasks: Names {
+                first: way.tasks.iter().take(NAME_COUNT_MAX).map(task_name).collect(),
+                count: way.tasks.len(),
+            },
+            machines: Names {
+                first: way.machines.iter().take(NAME_COUNT_MAX).map(machine_name).collect(),
+                count: way.machines.len(),
+            },
+            loss: way.loss,
+        };
+        Self {
+            task: task_name(&alternatives.task),
+            waiting_loss: alternatives.waiting_loss,
+            patience: alternatives.patience,
+            ways: alternatives.ways.iter().map(named).collect(),
+        }
+    }
+}
+
+/// The decision that ended one placement of a task. This is unstable.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct PreemptionNote {
+    pub(crate) incarnation: Incarnation,
+    pub(crate) decision: Arc<Decision>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Preemptions {
+    notes: BTreeMap<TaskKey, PreemptionNote>,
+    /// The keys of `notes`, oldest first.
+    order: VecDeque<TaskKey>,
+}
+
+impl Preemptions {
+    /// Notes the decision of a pass for each task that it evicts, including the rest of a victim's gang.
+    pub(crate) fn add(&mut self, state: &State, origin: &Origin, alternatives: &Alternatives) {
+        let Some(chosen) = alternatives.ways.first() else { return };
+        let decision =
+            Arc::new(Decision::new(state, alternatives, |task| origin.key(state, task).is_some()));
+        let mut victims = chosen.tasks.clone();
+        victims.retain(|&victim| origin.key(state, victim).is_some());
+        let mut gangs: Vec<_> = victims
+            .iter()
+            .map(|victim| victim.job)
+            .filter(|&job| state.job_at(job).spec.run.gang)
+            .collect();
+        gangs.sort_unstable();
+        gangs.dedup();
+        for job in gangs {
+            victims.extend(
+                (0..).take(state.job_at(job).tasks.len()).map(|position| TaskId { job, position }),
+            );
+        }
+
+        for (key, incarnation) in
+            victims.into_iter().filter_map(|victim| origin.placement(state, victim))
+        {
+            let note = PreemptionNote { incarnation, decision: Arc::clone(&decision) };
+            if self.notes.insert(key, note).is_none() {
+                self.order.push_back(key);
+            }
+            if self.order.len() > NOTE_COUNT_MAX
+                && let Some(oldest) = self.order.pop_front()
+            {
+                self.notes.remove(&oldest);
+            }
+        }
+    }
+}
+
+impl Core {
+    /// Returns the latest decision of this leader to preempt the task `JOB/INDEX`. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn preemption_of(&self, task: &str) -> Option<PreemptionNote> {
+        let key = self.state.key(self.state.task_named(task)?);
+        self.leader.as_ref()?.preemptions.notes.get(&key).cloned()
+    }
+}

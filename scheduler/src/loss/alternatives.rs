@@ -1,0 +1,42 @@
+//! Tells the owner of a cell which alternatives a decision had, if the owner asks for that.
+
+use cell::TaskId;
+
+use super::{Loss, Objective};
+use crate::state::snapshot::Snapshot;
+use crate::state::stakes::{Alternatives, Outcome, Way};
+
+/// Whether the owner wants to hear of a decision about a task.
+pub(crate) fn are_wanted(snapshot: &Snapshot<'_>, task: TaskId, outcome: Outcome) -> bool {
+    snapshot.stakes().is_some_and(|stakes| stakes.wants_alternatives(task, outcome))
+}
+
+/// Describes one way to make room on some rows, in which these tasks are evicted.
+pub(crate) fn way(
+    snapshot: &Snapshot<'_>,
+    rows: impl Iterator<Item = usize>,
+    tasks: Vec<TaskId>,
+    loss: Loss,
+) -> Way {
+    let mut machines: Vec<_> = rows.map(|row| snapshot.slot(row).machine).collect();
+    machines.sort_unstable();
+    machines.dedup();
+    Way { is_move: false, tasks, machines, loss }
+}
+
+/// Reports a decision about a task or a gang. The cheapest way comes first.
+pub(crate) fn report(
+    objective: &Objective,
+    snapshot: &Snapshot<'_>,
+    tasks: &[TaskId],
+    ways: Vec<Way>,
+) {
+    if let Some(stakes) = snapshot.stakes() {
+        stakes.hear(Alternatives {
+            task: tasks[0],
+            waiting_loss: objective.of_waiting(snapshot, tasks),
+            patience: objective.patience(snapshot, tasks),
+            ways,
+        });
+    }
+}
