@@ -37,5 +37,5 @@ borgcfg=${CARGO_TARGET_DIR:-target}/release/borgcfg
 [[ -d $cell/masters ]] && is_new=false || is_new=true
 "$borgcfg" dev up --web
 if $is_new; then
-    env -u BORGCFG_CELL "$borgcfg" settings policy=shape-fit-2
+    env -u BORGCFG_CELL "$borgcfg" settings policy=least-loss
 fi

@@ -194,7 +194,7 @@ class Clone:
         try:
             self.output_of(f"borgcfg dev up --web --cpu=2 --ram=4GiB --port={port} --prefix={prefix}")
             # On a busy host a healthy borglet can miss the default timeout.
-            self.output_of("borgcfg settings policy=shape-fit-2 silent_after_ms=86400000")
+            self.output_of("borgcfg settings policy=least-loss silent_after_ms=86400000")
             yield
         finally:
             self.run("borgcfg dev down")
