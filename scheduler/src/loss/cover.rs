@@ -3,110 +3,26 @@
 //! This is a covering knapsack problem. A depth-first search takes the candidates in the order of their loss per useful room, so
 //! its first answer is the greedy one. It then looks for better answers until it has proven the best, or has used its steps.
 
-use cell::{GPU_DEVICE_COUNT_MAX, GpuRequest, TaskId};
-
 use super::Loss;
-use crate::state::snapshot::{Amounts, Demand, Snapshot};
+use super::space::Space;
+use crate::state::snapshot::Demand;
 
 /// The steps that a search takes after its first answer. Our choice: enough to try every subset of eight candidates.
 const STEP_COUNT_MAX: usize = 256;
 
-/// Room on one host: what is free, or what some tasks would free.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Space {
-    amounts: Amounts,
-    /// The milli-GPU on each device.
-    devices: [u16; GPU_DEVICE_COUNT_MAX],
-}
-
-impl Space {
-    pub(crate) fn free_on(snapshot: &Snapshot<'_>, row: usize) -> Self {
-        let host = &snapshot.hosts[row];
-        Self { amounts: host.free, devices: host.gpus.free }
-    }
-
-    /// Returns the room of a placed task.
-    pub(crate) fn held_by(snapshot: &Snapshot<'_>, task: TaskId) -> Self {
-        let placed = snapshot.placed(task).expect("the task has a place");
-        let milli = share(placed.demand.gpu);
-        let bits = placed.at().gpu_devices;
-        Self {
-            amounts: placed.demand.charge,
-            devices: std::array::from_fn(|device| if bits >> device & 1 == 1 { milli } else { 0 }),
-        }
-    }
-
-    #[must_use]
-    pub(crate) fn plus(mut self, other: &Self) -> Self {
-        self.amounts.add(other.amounts);
-        for (own, more) in self.devices.iter_mut().zip(other.devices) {
-            *own = own.saturating_add(more);
-        }
-        self
-    }
-
-    pub(crate) fn holds(&self, demand: &Demand) -> bool {
-        self.lack(demand) == [0; 4]
-    }
-
-    /// Takes the room of a task that fits.
-    pub(crate) fn take(&mut self, demand: &Demand) {
-        self.amounts.subtract(demand.charge);
-        let milli = share(demand.gpu);
-        for _ in 0..demand.gpu.count {
-            if let Some(fullest) = self.devices.iter_mut().filter(|free| **free >= milli).min() {
-                *fullest -= milli;
-            }
-        }
-    }
-
-    fn ascending_devices(&self) -> [u16; GPU_DEVICE_COUNT_MAX] {
-        let mut devices = self.devices;
-        devices.sort_unstable();
-        devices
-    }
-
-    /// Returns the CPU, RAM, disk and milli-GPU that are missing for a task. Of the GPUs, the emptiest devices count.
-    pub(crate) fn lack(&self, demand: &Demand) -> [i64; 4] {
-        let missing = |need: i64, free: i64| if need > 0 { (need - free).max(0) } else { 0 };
-        let milli = share(demand.gpu);
-        let gpu = match demand.gpu.count {
-            0 => 0,
-            1 => milli.saturating_sub(self.devices.iter().copied().max().unwrap_or(0)).into(),
-            count => {
-                let emptiest = self.ascending_devices().into_iter().rev().take(count as usize);
-                emptiest.map(|free| i64::from(milli.saturating_sub(free))).sum()
-            }
-        };
-        let (need, free) = (demand.charge, self.amounts);
-        [
-            missing(need.cpu, free.cpu),
-            missing(need.ram, free.ram),
-            missing(need.disk, free.disk),
-            gpu,
-        ]
-    }
-
-    pub(crate) fn totals(&self) -> [i64; 4] {
-        let gpu = self.devices.iter().copied().map(i64::from).sum();
-        [self.amounts.cpu, self.amounts.ram, self.amounts.disk, gpu]
-    }
-}
-
-fn share(request: GpuRequest) -> u16 {
-    u16::try_from(request.milli_each.0).unwrap_or(u16::MAX)
-}
-
 /// A task, or the tasks of one gang, that could leave the machine.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Candidate {
+pub struct Candidate {
+    /// The loss if it leaves.
     pub loss: Loss,
+    /// Its room on the machine.
     pub frees: Space,
 }
 
 /// The candidates that leave.
 #[derive(Clone, Debug)]
-pub(crate) struct Cover {
+pub struct Cover {
+    /// Their loss.
     pub loss: Loss,
     /// Their positions, ascending. None of them can be spared.
     pub chosen: Vec<usize>,
@@ -115,7 +31,7 @@ pub(crate) struct Cover {
 /// Returns the cheapest candidates whose room, with the free room, holds a task; `None` if none were found within `limit`.
 ///
 /// `allows` says whether some candidates may leave together.
-pub(crate) fn cheapest(
+pub fn cheapest(
     free: Space,
     demand: &Demand,
     candidates: &[Candidate],
@@ -229,11 +145,12 @@ impl Search<'_> {
 
 #[cfg(test)]
 mod tests {
-    use cell::Unstated;
+    use cell::{GpuRequest, Unstated};
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
     use super::*;
+    use crate::state::snapshot::Amounts;
 
     fn space(cpu: i64, ram: i64, device: usize, milli_gpu: u16) -> Space {
         let mut space = Space { amounts: Amounts { cpu, ram, disk: 0 }, ..Space::default() };

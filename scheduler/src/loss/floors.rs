@@ -6,9 +6,9 @@
 use cell::{JobId, Priority};
 
 use super::Loss;
-use super::cover::Space;
 use super::objective::stake_of;
 use super::prices::Prices;
+use super::space::Space;
 
 /// What a preemption has to achieve on one host.
 #[derive(Clone, Copy, Debug)]

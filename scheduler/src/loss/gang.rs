@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use cell::TaskId;
 
 use super::Loss;
-use super::cover::{self, Candidate, Cover, Space};
+use super::cover::{self, Candidate, Cover};
+use super::space::Space;
 use crate::state::rule_summary::machine_limit;
 use crate::state::snapshot::{Demand, Snapshot};
 

@@ -38,11 +38,11 @@ pub const PATIENCE_MS: u64 = 2 * 3_600_000;
 const SIZE_MIN: f64 = 1e-4;
 
 /// A loss in weighted seconds of the mean machine.
-pub(crate) type Loss = f64;
+pub type Loss = f64;
 
 /// The objective for one cell.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Objective {
+pub struct Objective {
     /// The inverse of the mean machine's CPU, RAM, disk and GPUs; 0 for a resource that no machine states.
     per_unit: [f64; 4],
     /// Whether a task may wait although it could evict. Only an ablation turns this off.
@@ -50,7 +50,9 @@ pub(crate) struct Objective {
 }
 
 impl Objective {
-    pub(crate) fn new(snapshot: &Snapshot<'_>, allows_waiting: bool) -> Self {
+    /// Makes the objective for the machines of a snapshot.
+    #[must_use]
+    pub fn new(snapshot: &Snapshot<'_>, allows_waiting: bool) -> Self {
         let inverse = |amount: f64| if amount > 0.0 { 1.0 / amount } else { 0.0 };
         Self { per_unit: snapshot.mean_capacity().map(inverse), allows_waiting }
     }
@@ -64,7 +66,8 @@ impl Objective {
     }
 
     /// Returns the expected loss if some tasks go on waiting.
-    pub(crate) fn of_waiting(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Loss {
+    #[must_use]
+    pub fn of_waiting(&self, snapshot: &Snapshot<'_>, tasks: &[TaskId]) -> Loss {
         let of_task = |&task: &TaskId| {
             self.rate(snapshot, task) * (waited_ms(snapshot, task) as f64 / 1000.0 + FIRST_WAIT_S)
         };
@@ -72,7 +75,8 @@ impl Objective {
     }
 
     /// Returns the loss of an evicted task, without the rest of its gang.
-    pub(crate) fn of_eviction(&self, snapshot: &Snapshot<'_>, task: TaskId, stake: &Stake) -> Loss {
+    #[must_use]
+    pub fn of_eviction(&self, snapshot: &Snapshot<'_>, task: TaskId, stake: &Stake) -> Loss {
         self.rate(snapshot, task) * (lost_s(snapshot, stake, stake.eviction) + FIRST_WAIT_S)
     }
 
@@ -114,7 +118,8 @@ pub(crate) fn next_review_ms(snapshot: &Snapshot<'_>) -> u64 {
 }
 
 /// Returns the stake of a task. Without an owner that keeps stakes, an eviction discards the run time that the cell states.
-pub(crate) fn stake_of(snapshot: &Snapshot<'_>, task: TaskId) -> Stake {
+#[must_use]
+pub fn stake_of(snapshot: &Snapshot<'_>, task: TaskId) -> Stake {
     snapshot.stakes().map_or_else(
         || {
             let pause_ms = snapshot.cell.task(task).ran_seconds.unwrap_or(0).saturating_mul(1000);

@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 
 use cell::{JobId, JobKind, TaskId};
 
-use super::cover::Space;
 use super::objective::{now_ms, stake_of};
+use super::space::Space;
 use super::{Loss, Objective};
 use crate::state::feasible::HardRules;
 use crate::state::job_state::{JobState, has_own_rules};
 use crate::state::snapshot::Snapshot;
 
-/// A victim counts on no room that so many others exceed. Our choice: it bounds the time of a decision in a large cell.
+/// A machine is not considered as the destination of a move if this many other machines have more room in every resource.
+/// Our choice: it bounds the time of a decision in a large cell.
 const LARGER_ROOM_COUNT_MAX: usize = 4;
 
 /// A victim, and the machine on which it is expected to go on.

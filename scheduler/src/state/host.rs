@@ -30,16 +30,16 @@ pub(crate) struct HostInfo {
 
 /// Resources that a task needs under an [`Accounting`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Demand {
+pub struct Demand {
     /// The charge in the account that all tasks share.
-    pub charge: Amounts,
+    pub(crate) charge: Amounts,
     /// For production under Borg's rule: the limit, which must fit beside production's other limits.
-    pub prod_limit: Option<Amounts>,
-    pub gpu: GpuRequest,
-    pub is_prod: bool,
+    pub(crate) prod_limit: Option<Amounts>,
+    pub(crate) gpu: GpuRequest,
+    pub(crate) is_prod: bool,
     /// Resources that the task does not state. Kubernetes' scores distinguish them
     /// from requests of 0.
-    pub unstated: Unstated,
+    pub(crate) unstated: Unstated,
 }
 
 impl HostInfo {
@@ -63,6 +63,12 @@ impl HostInfo {
 }
 
 impl Demand {
+    /// Returns the number of GPU devices that the task needs.
+    #[must_use]
+    pub const fn gpu_count(&self) -> u32 {
+        self.gpu.count
+    }
+
     /// Returns the amounts in the order and units of [`Occupancy::free`](crate::Occupancy::free).
     pub(crate) fn amounts(&self) -> [i64; 6] {
         let (charge, prod) = (self.charge, self.prod_limit.unwrap_or_default());
