@@ -78,7 +78,9 @@ pub mod internal {
         Schedulers, Undecided, Work,
     };
     pub use crate::hooks::{DECIDES_ALONE, NO_RECLAMATION};
-    pub use crate::loss::objective::PATIENCE_MS;
+    pub use crate::loss::cover::{Candidate, Cover, cheapest};
+    pub use crate::loss::objective::{Loss, Objective, PATIENCE_MS, stake_of};
+    pub use crate::loss::space::{Space, demand_of};
     pub use crate::maintain::{
         CountRule, JobKey, JobKind, JobUse, LimitRule, Rules, Size, TaskUse,
     };
@@ -88,12 +90,13 @@ pub mod internal {
         Binding, Decision, Fleet, Lease, MACHINE_LIFETIME_US, MachineType, Market, Outlook,
         Proposal, ReturnCause, Situation, WaitingTask,
     };
-    pub use crate::session::{Improve, Saved, SavedSearch};
+    pub use crate::session::{Correction, Improve, Saved, SavedSearch};
     pub use crate::stage::{Advice, Preemption, Renamed, ScoredRow, TaskNumber};
     pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};
     pub use crate::state::services::{
         HISTORY_HOURS, HISTORY_WINDOWS, HOUR_S, Services, UsageHistory, Used,
     };
+    pub use crate::state::snapshot::Demand;
     pub use crate::state::stakes::{
         Activity, Alternatives, Outcome, Patience, Setback, Stake, Stakes, Way,
     };

@@ -4,6 +4,7 @@
 //! Waiting jobs that nothing but their submission tells apart form a class, and a pass visits only the first of each.
 //! So its cost follows the number of classes, not the length of the queue.
 
+mod correct;
 mod live;
 pub(super) mod saved;
 
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use cell::queue::{PastUsage, QueueSettings, partition_of};
 use cell::{Cell, Constraint, JobId, Priority, TaskId, UserId};
 
+use self::correct::LastPass;
 use super::calendar::{Calendar, Reservation};
 use super::fit::{Room, Shape, plus, times};
 use super::{Discipline, Round, Schedule, Ticket};
@@ -131,6 +133,7 @@ pub struct JobQueue {
     /// Whether room is made for those by migration. Only then the same is noted of gangs.
     pub(crate) migrates: bool,
     pub(super) refused_gangs: Vec<Queued>,
+    pub(super) last_pass: LastPass,
     /// The job of each queue whose reservation holds until the queue's next turn.
     pub(super) protected: BTreeMap<LevelKey, Queued>,
     /// The jobs that keep the machines of their partitions from lower priorities in this pass.
@@ -176,6 +179,7 @@ impl JobQueue {
             refused: BTreeSet::new(),
             migrates: false,
             refused_gangs: Vec::new(),
+            last_pass: LastPass::default(),
             protected: BTreeMap::new(),
             blockers: Vec::new(),
             reserve_count: 0,
@@ -561,6 +565,9 @@ impl JobQueue {
         }
         let member = self.members.get_mut(&task)?;
         if let Some(run) = run {
+            if is_preempted && self.objective.is_some() {
+                self.last_pass.note_eviction(task, member.ticket, run.since_ms);
+            }
             member.ticket =
                 member.ticket.after(self.now_ms.saturating_sub(run.since_ms), is_preempted);
         }

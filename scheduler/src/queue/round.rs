@@ -221,7 +221,9 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
             let mut later = self.level().heads.range((after, Bound::Unbounded));
             let Some(&turn) = later.find(|turn| self.may_fit(turn.3)) else { break };
             after = Bound::Excluded(turn);
-            self.start(turn.3);
+            if !self.start(turn.3) {
+                self.queue.note_failed_class(turn.3);
+            }
         }
     }
 

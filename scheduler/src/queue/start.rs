@@ -52,6 +52,9 @@ impl<'c> Round<'_, '_, 'c> {
             if is_gang && self.queue.migrates && !self.queue.refused_gangs.contains(&job) {
                 self.queue.refused_gangs.push(job);
             }
+            if self.barred_rows.is_empty() {
+                self.queue.note_failed_start(job);
+            }
             return false;
         };
         let tasks = &self.queue.entry(job).tasks;

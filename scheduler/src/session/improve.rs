@@ -1,6 +1,6 @@
 //! The stage that improves the decisions of the others.
 
-use cell::TaskId;
+use cell::{Bytes, MilliCpu, TaskId};
 use serde::{Deserialize, Serialize};
 
 use super::Session;
@@ -16,6 +16,26 @@ pub struct SavedSearch {
     pub started_ms: Vec<(TaskId, u64)>,
     /// The running tasks, in the order that each machine has in the search's copy of the cell.
     pub running: Vec<TaskId>,
+}
+
+/// How a search changes what the last pass did to a task.
+#[derive(Clone, Copy, Debug)]
+pub enum Correction {
+    /// The task had no place before the pass, and starts here.
+    Starts(Placement),
+    /// The task waits, although the pass gave it a place.
+    Waits,
+    /// The task is evicted, although the pass let it run.
+    IsEvicted,
+    /// The task runs on as before, although the pass evicted it.
+    Stays {
+        /// Its place before the pass.
+        at: Placement,
+        /// Its charge of CPU there.
+        cpu: MilliCpu,
+        /// Its charge of RAM there.
+        ram: Bytes,
+    },
 }
 
 /// A search that makes each pass of a session better. It keeps its own copy of the cell.
@@ -92,6 +112,76 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     #[must_use]
     pub fn leaves_victims_to_search(&self) -> bool {
         self.stages.preemption == Preemption::Policy && self.stages.objective.is_none()
+    }
+
+    /// Whether the policy's objective chooses the victims. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn weighs_losses(&self) -> bool {
+        self.stages.objective.is_some()
+    }
+
+    /// Whether a victim has to stop before it can get another place. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holds_victims(&self) -> bool {
+        self.master.is_some()
+    }
+
+    /// Returns the gangs and single tasks that had their turn in the last pass, and still wait. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn passed_over(&self) -> Vec<Vec<TaskId>> {
+        let queued = self.jobs.iter().flat_map(|jobs| jobs.passed_over());
+        self.waiting().into_iter().map(|task| vec![task]).chain(queued).collect()
+    }
+
+    /// Corrects the last pass. All tasks of a gang must have the same kind of correction. This is unstable.
+    #[doc(hidden)]
+    pub fn correct(&mut self, corrections: &[(TaskId, Correction)], now_ms: u64) {
+        // All tasks leave before any is placed, so that each finds its GPU devices free.
+        for &(task, correction) in corrections {
+            let is_placed = self.snapshot().placement(task).is_some();
+            let is_queued = self.job_queue().is_some_and(|jobs| jobs.ticket(task).is_some());
+            if is_placed {
+                self.placer.remove(task);
+            } else if !is_queued {
+                self.placer.withdraw(task);
+            }
+
+            match (correction, self.jobs.as_mut().filter(|_| is_queued)) {
+                (Correction::Waits, Some(jobs)) => jobs.take_back_start(task),
+                (Correction::IsEvicted, Some(jobs)) => _ = jobs.preempted(task),
+                (Correction::Waits, None) => self.join_queue(task, now_ms),
+                (Correction::IsEvicted, None) => self.placer.submit(task, now_ms),
+                (Correction::Starts(_) | Correction::Stays { .. }, _) => {}
+            }
+        }
+
+        for &(task, correction) in corrections {
+            if let Correction::Starts(at) | Correction::Stays { at, .. } = correction {
+                self.placer.put(task, at.row, Some(at.gpu_devices), now_ms);
+            }
+            if let Correction::Stays { cpu, ram, .. } = correction
+                && self.snapshot().charged(task)[..2]
+                    .iter()
+                    .map(|amount| amount.unsigned_abs())
+                    .ne([cpu.0, ram.0])
+                && let Some(reclaiming) = self.placer.reclaiming()
+            {
+                reclaiming.reserve(task, cpu, ram);
+            }
+        }
+
+        // A gang starts with the first of its tasks, so all have to have their places by now.
+        let Some(jobs) = &mut self.jobs else { return };
+        for &(task, correction) in corrections {
+            match correction {
+                Correction::Starts(_) => jobs.follow(self.placer.snapshot(), task),
+                Correction::Stays { .. } => jobs.take_back_eviction(self.placer.snapshot(), task),
+                Correction::Waits | Correction::IsEvicted => {}
+            }
+        }
     }
 
     /// Adds a task to the queue again that was admitted before. This is unstable.

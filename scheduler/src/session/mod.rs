@@ -23,7 +23,7 @@ mod unlimited;
 use cell::{Bytes, MilliCpu, TaskId};
 
 use self::admission::{Admission, Held};
-pub use self::improve::{Improve, SavedSearch};
+pub use self::improve::{Correction, Improve, SavedSearch};
 use self::master::MasterRules;
 pub use self::saved::Saved;
 use self::unlimited::Unlimited;
@@ -377,7 +377,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         if self.jobs.is_none() && self.master.is_none() {
             return self.placer.pass(now_ms);
         }
-        self.jobs.iter_mut().for_each(|jobs| jobs.advance(now_ms));
+        self.jobs.iter_mut().for_each(|jobs| jobs.begin_pass(now_ms));
         let (mut steps, mut known) = (self.placer.pass(now_ms), 0);
         while known < steps.len() {
             let mut waits = false;
