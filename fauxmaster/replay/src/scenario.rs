@@ -155,6 +155,9 @@ pub struct Scenario {
     /// Whether Borg's rule breaks ties between victims by run time, as under version 6 of the live cell's rules.
     #[doc(hidden)]
     pub has_rules_6: bool,
+    /// Where the search of `least-loss+optimizer` reports its results, so that a test can check them.
+    #[doc(hidden)]
+    pub search_log: Option<optimizer_search::internal::SearchLog>,
     /// Time for which a task keeps its room after a preemption, or at its time limit.
     pub grace_us: u64,
     /// Time from a task's having its room to its start.

@@ -223,3 +223,56 @@ fn only_rules_6_break_ties_between_victims_by_run_time() {
     assert_eq!(Vec::from_iter(victims("master-6")), ["young"]);
     assert!(victims("master").len() > 1);
 }
+
+const SEARCH: &str = "--policy least-loss+optimizer --drain";
+
+/// The options that put single tasks into the policy's own queue, into the batch queue, and under the master's rules.
+const QUEUES: [&str; 3] =
+    ["--queue round-robin", "--queue fifo", "--rules master-6 --grace-period 0s --start-delay 0s"];
+
+#[test]
+fn the_search_evicts_for_tasks_and_gangs_that_are_worth_it_only_together() {
+    let waits = |jobs: &str, options: &str| {
+        let site = site("1:cpu=4", &format!("cpu,tasks,gang old,0,900000,0,4,1,false {jobs}"));
+        let replayed = Replayed::new(&site, options);
+        ["a", "b"].map(|job| replayed.first_start(job) - 6000.0)
+    };
+    for jobs in [
+        "a,6000,60,100,1,2,false b,6000,60,100,1,2,false",
+        "a,6000,60,100,1,2,true b,6000,60,100,1,2,true",
+    ] {
+        // 10 × (wait + 60) reaches 6,000 + wait + 60 after 607 s. For one gang of the two, that takes 1,440 s.
+        for (queue, wait) in QUEUES.into_iter().zip([660.0, 660.0, 607.0]) {
+            assert_eq!(waits(jobs, &format!("{SEARCH} {queue}")), [wait; 2], "{jobs} {queue}");
+        }
+        assert!(waits(jobs, "--drain")[0] >= 1440.0);
+    }
+}
+
+#[test]
+fn the_search_finds_one_victim_for_two_tasks_and_lets_the_others_run_on() {
+    // Each small task loses 0.5 × 1,560, and the large one 1,060.
+    let jobs = "cpu,tasks,gang,time_limit small-1,0,9000,0,2,1,false,9000 prod-1,1,9000,200,2,1,false,9000 \
+        small-2,2,9000,0,2,1,false,9000 prod-2,3,9000,200,2,1,false,9000 large,500,9000,0,2,2,true,9000 web,1500,60,200,2,2,false,60";
+    let site = site("3:cpu=4", jobs);
+    for queue in QUEUES.into_iter().chain(["--queue easy"]) {
+        assert_eq!(Replayed::new(&site, queue).victims(), ["small-1", "small-2"], "{queue}");
+        let replayed = Replayed::new(&site, &format!("{SEARCH} {queue}"));
+        assert_eq!(
+            (replayed.victims(), replayed.first_start("web")),
+            (vec!["large".to_owned()], 1500.0),
+            "{queue}"
+        );
+    }
+}
+
+#[test]
+fn a_long_wait_never_pays_for_evicting_an_equal_priority() {
+    // `starved` has more to gain from the room that `large` would leave than any victim has to lose.
+    let jobs = "cpu large,0,90000,0,4 prod,1,90000,200,3 small,2,90000,0,1 starved,3,60,0,3 web,80000,60,200,1";
+    let site = site("2:cpu=4", jobs);
+    assert_eq!(
+        Replayed::new(&site, &format!("{SEARCH} --checkpoint-interval 30m")).victims(),
+        ["small"]
+    );
+}

@@ -26,7 +26,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     #[must_use]
     pub fn new(mut greedy: scheduler::Session<'a, 'c>, budget: Budget) -> Self {
         if greedy.reclaims() {
-            add_search(&mut greedy, budget);
+            add_search(&mut greedy, budget, None);
         }
         Self(greedy)
     }

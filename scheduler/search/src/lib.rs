@@ -19,6 +19,7 @@
 //! - `state`: a plan that is changed by trial, with its evictions.
 //! - `first_fit`: the quick packing that a search may start from instead.
 //! - `insert`: the place where one task costs least.
+//! - `least_loss`: the search that replaces these trials if the policy has an objective of its own.
 //! - [`part`]: a few tasks that compete with each other, for a solver.
 //!
 //! Running tasks:
@@ -38,6 +39,7 @@ pub mod room;
 mod compat;
 mod first_fit;
 mod insert;
+mod least_loss;
 mod search;
 mod stage;
 mod state;
@@ -45,6 +47,8 @@ mod state;
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::least_loss::moment::{Group, Kind, Moment, Share, Victim, Waiter};
+    pub use crate::least_loss::{SearchLog, Searched, Total};
     pub use crate::stage::add_search;
 }
 

@@ -14,9 +14,10 @@ use cell::live::Choice;
 use cell::{JobKind, TaskId};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use scheduler::{Assignment, PassOptions, Snapshot, pass};
+use scheduler::{Assignment, PassOptions, Plan, Snapshot, pass};
 
 use crate::budget::Budget;
+use crate::least_loss;
 use crate::objective::{Objective, Score};
 use crate::part::Solver;
 use crate::search::Search;
@@ -24,6 +25,7 @@ use crate::state::State;
 
 /// Plans waiting tasks, given in the order of their submission, by a policy that is not Kubernetes'. With a
 /// solver, the search goes on after its sweep. Victims may have assignments of their own, after their eviction.
+/// A policy that weighs losses has a search of its own, which needs no solver.
 ///
 /// # Panics
 /// If a task already has a place.
@@ -36,17 +38,17 @@ pub fn plan(
     solver: Option<Solver>,
 ) -> Vec<(Assignment, Choice)> {
     let mut meter = budget.start();
-    let greedy = pass(&start, tasks, options).assignments;
-    // The victims of a policy that weighs losses stand.
-    let keeps_victims = options.policy.abilities().weighs_losses;
-    let may_search =
-        !keeps_victims || greedy.iter().all(|assignment| assignment.victims.is_empty());
-    let better = (may_search && !budget.is_zero() && may_gain(&start, tasks, &greedy)).then(|| {
+    let Plan { assignments: greedy, end, .. } = pass(&start, tasks, options);
+    let weighs_losses = options.policy.abilities().weighs_losses;
+    let may_search = !budget.is_zero() && (weighs_losses || may_gain(&start, tasks, &greedy));
+    let better = may_search.then(|| {
         let objective = Objective::of(start.cell(), start.accounting());
         let state = &mut State::new(start, objective);
+        if weighs_losses {
+            return least_loss::plan(state, tasks, &greedy, &end, &mut meter, options.seed);
+        }
         let better = improve(state, tasks, &greedy, |search| {
             search.victims_may_wait = true;
-            search.max_victims = keeps_victims.then_some(0);
             search.sweep(&mut meter);
             if let Some(solver) = solver {
                 search.roam(&mut meter, solver, &mut ChaCha8Rng::seed_from_u64(options.seed));

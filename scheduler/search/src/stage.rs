@@ -10,19 +10,25 @@ use scheduler::internal::{Improve, Renamed, SavedSearch};
 use scheduler::{Assignment, Placement, Session, Snapshot, Step};
 
 use crate::budget::Budget;
+use crate::least_loss::{self, SearchLog};
 use crate::objective::Objective;
 use crate::online::{improve, may_gain};
 use crate::state::{Held, State};
 
 /// Makes a session search within a budget in each pass. Greedy's plans stand in a cell with allocs. Beside a batch queue,
-/// under a Kubernetes policy, `least-loss` and a named rule of preemption, the search only makes room for more of the tasks whose turn it is.
-pub fn add_search<'a, 'c: 'a>(session: &mut Session<'a, 'c>, budget: Budget) {
+/// under a Kubernetes policy and under a named rule of preemption, the search only makes room for more of the tasks whose turn it is.
+/// A policy that weighs losses has a search of its own, which reports to `log`.
+pub fn add_search<'a, 'c: 'a>(
+    session: &mut Session<'a, 'c>,
+    budget: Budget,
+    log: Option<SearchLog>,
+) {
     let start = session.snapshot();
     let searches =
         !budget.is_zero() && start.cell().jobs.iter().all(|job| job.kind == JobKind::Job);
     if searches {
         let state = State::new(start.clone(), Objective::of(start.cell(), start.accounting()));
-        session.improve_by(Stage { state, budget, began_ms: None });
+        session.improve_by(Stage { state, budget, began_ms: None, log });
     }
 }
 
@@ -31,6 +37,7 @@ struct Stage<'c> {
     budget: Budget,
     /// Time of the first pass.
     began_ms: Option<u64>,
+    log: Option<SearchLog>,
 }
 
 impl<'c> Improve<'c> for Stage<'c> {
@@ -45,6 +52,9 @@ impl<'c> Improve<'c> for Stage<'c> {
         let may_evict =
             greedy.job_queue().is_none() && greedy.reclaims() && greedy.leaves_victims_to_search();
         let steps = match may_evict {
+            _ if greedy.weighs_losses() => {
+                least_loss::pass(greedy, state, self.budget, self.log.as_ref(), now_ms)
+            }
             true => improved_pass(greedy, state, self.budget, now_ms),
             false => extended_pass(greedy, state, self.budget, now_ms),
         };

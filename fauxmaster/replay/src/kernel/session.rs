@@ -52,7 +52,7 @@ pub(super) fn begin<'a>(
 
     session.advance(setup.history.begin_us / 1000);
     let budget = Budget::Steps(setup.options.search_steps.unwrap_or(0));
-    optimizer_search::internal::add_search(&mut session, budget);
+    optimizer_search::internal::add_search(&mut session, budget, setup.scenario.search_log.clone());
     session
 }
 

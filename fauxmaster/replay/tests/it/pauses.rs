@@ -200,6 +200,7 @@ proptest! {
         start_s in select(vec![0, 0, 8]),
         has_gangs in prop::bool::weighted(0.2),
         every_us in 7 * SECOND..150 * SECOND,
+        search_steps in prop::option::of(1..50_u64),
     ) {
         let folder = tempfile::tempdir().unwrap();
         drawn.write(folder.path());
@@ -207,6 +208,7 @@ proptest! {
         history.gangs = has_gangs;
         let (mut options, mut scenario) = setting;
         options.policy = Policy::by_name("least-loss").unwrap();
+        options.search_steps = search_steps;
         options.after_eviction = AfterEviction::Restart;
         options.autoscaling = None;
         scenario.checkpoint_every_us = NonZeroU64::new(checkpoint_s * SECOND);

@@ -1,8 +1,11 @@
 //! Random full cells: each plan can be carried out step by step, and none is worse than greedy's.
 
+use std::sync::Arc;
+
 use cell::Cell;
 use cell::spec::CellBuilder;
 use rand::RngExt;
+use scheduler::internal::{Activity, Setback, Stake, Stakes, stake_of};
 use scheduler::{Accounting, Draft, Policy, Slot, Speed, Step};
 use serde_json::{from_value, json};
 
@@ -121,4 +124,88 @@ fn plans_keep_the_rules_and_are_never_worse_alone_live_or_in_a_session() {
     }
     assert!(better_count > 400, "only {better_count} of 1,600 plans are better");
     assert!(better_live_count > 400, "only {better_live_count} are better in a live cell");
+}
+
+/// Every task has waited or run for a time that its id decides.
+#[derive(Debug)]
+struct DrawnStakes {
+    waiting: Vec<TaskId>,
+}
+
+impl Stakes for DrawnStakes {
+    fn now_ms(&self) -> u64 {
+        1_000_000
+    }
+
+    fn of(&self, task: TaskId) -> Stake {
+        let since_ms = scheduler::mix(task.job.index() as u64 * 100 + u64::from(task.position))
+            % self.now_ms();
+        let working = Activity::Working { started_ms: since_ms, since_ms, unsaved_ms: 0 };
+        let activity =
+            if self.waiting.contains(&task) { Activity::Waiting { since_ms } } else { working };
+        Stake {
+            activity,
+            eviction: Setback { discards_work: true, pause_ms: 0 },
+            ..Stake::default()
+        }
+    }
+
+    fn review_every_ms(&self) -> u64 {
+        1000
+    }
+}
+
+/// Returns the loss of the production tasks that a plan leaves waiting, and all other loss.
+fn losses(start: &Snapshot<'_>, tasks: &[TaskId], plan: &[Assignment]) -> [f64; 2] {
+    let objective = scheduler::internal::Objective::new(start, true);
+    let end = checked(start, tasks, plan).1;
+    let (production, others): (Vec<TaskId>, Vec<TaskId>) = tasks
+        .iter()
+        .filter(|task| end.placement(**task).is_none())
+        .partition(|task| start.cell().job(task.job).priority.band().is_prod());
+    let victims = plan.iter().flat_map(|assignment| &assignment.victims);
+    let evicted: f64 =
+        victims.map(|&task| objective.of_eviction(start, task, &stake_of(start, task))).sum();
+    [objective.of_waiting(start, &production), objective.of_waiting(start, &others) + evicted]
+}
+
+#[test]
+fn plans_for_least_loss_keep_the_rules_and_never_lose_more() {
+    let mut better_count = 0;
+    for seed in 0..300 {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let (cell, policy) = (any_cell(random), Policy::by_name("least-loss").unwrap());
+        let options = PassOptions {
+            queue: policy.queue,
+            policy,
+            seed,
+            speed: Speed::default(),
+            pending_limit: None,
+        };
+        let (mut tasks, earlier): (Vec<TaskId>, Vec<TaskId>) =
+            cell.tasks().map(|(id, ..)| id).partition(|_| random.random_bool(0.2));
+        let mut start = pass(
+            &Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Limits),
+            &earlier,
+            &options,
+        )
+        .end;
+        tasks.retain(|_| seed % 2 == 0 || random.random_bool(0.5));
+        start.set_stakes(Some(Arc::new(DrawnStakes { waiting: tasks.clone() })));
+
+        let planned = |budget| {
+            plan(start.clone(), &tasks, &options, budget, None)
+                .into_iter()
+                .map(|(assignment, _)| assignment)
+                .collect::<Vec<_>>()
+        };
+        let (by_policy, by_search) = (planned(Budget::ZERO), planned(Budget::Steps(100)));
+        if by_search != by_policy {
+            let [before, after] =
+                [live_part(&start, by_policy), by_search].map(|plan| losses(&start, &tasks, &plan));
+            assert!(after < before, "seed {seed}: {after:?} after {before:?}");
+            better_count += 1;
+        }
+    }
+    assert!(better_count > 30, "only {better_count} of 300 plans are better");
 }
