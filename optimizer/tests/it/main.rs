@@ -12,6 +12,7 @@ mod checker;
 mod hard_cases;
 mod infeasible;
 mod installed;
+mod least_loss;
 mod outside;
 mod pack;
 mod preempt;
