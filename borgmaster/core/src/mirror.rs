@@ -9,6 +9,7 @@ use cell::{Cell, Host, JobKind, MachineId, TaskId};
 use scheduler::own::view::{FinishedJob, Past, Timeline};
 use scheduler::{Draft, Occupancy, PassOptions, Snapshot};
 
+use crate::backlog::AGAIN_MS;
 use crate::plan::{Origin, PASS_TASK_COUNT_MAX, pass_options, policy_of};
 use crate::stakes::with_stakes;
 use crate::{EntryError, LiveOccupancy, PROPOSE_AGAIN_MS, decode};
@@ -18,12 +19,20 @@ use crate::{EntryError, LiveOccupancy, PROPOSE_AGAIN_MS, decode};
 pub struct Mirror {
     state: State,
     occupancy: LiveOccupancy,
-    /// Index of the state and number of tasks of the last batch, if it led to nothing.
-    fruitless: Option<(u64, usize)>,
+    fruitless: Option<Fruitless>,
     /// The last proposal with its time, until it comes back in the log.
     awaited: Option<(Op, Timestamp)>,
     /// Index of the last restore.
     restored: u64,
+}
+
+/// The last batch, if it led to nothing.
+#[derive(Clone, Copy, Debug)]
+struct Fruitless {
+    /// The index of its state.
+    index: u64,
+    task_count: usize,
+    at: Timestamp,
 }
 
 /// Waiting tasks, with the cell as it was when they were taken.
@@ -135,7 +144,13 @@ impl Mirror {
         let mut keys: Vec<_> =
             state.waiting().filter(|&key| state.is_eligible(key, now.max(state.now()))).collect();
         keys.retain(|&key| state.task_id(key).is_some_and(|id| !state.is_queued(id.job)));
-        if keys.is_empty() || self.fruitless == Some((state.index(), keys.len())) {
+        let is_unchanged = |last: Fruitless| {
+            // Losses change with time alone.
+            let is_due =
+                || now.since_ms(last.at) >= AGAIN_MS && policy_of(state).abilities().weighs_losses;
+            last.index == state.index() && last.task_count == keys.len() && !is_due()
+        };
+        if keys.is_empty() || self.fruitless.is_some_and(is_unchanged) {
             return None;
         }
         keys.sort_unstable();
@@ -210,7 +225,8 @@ impl Mirror {
                     .filter_map(|(it, host, choice)| Some((check.carry_out(it, host)?, choice))),
             );
         }
-        self.fruitless = possible.is_empty().then_some((origin.index, task_count));
+        self.fruitless =
+            possible.is_empty().then_some(Fruitless { index: origin.index, task_count, at: now });
         let proposal =
             |part: &[_]| Proposal { index: origin.index, patience_ms, assignments: part.to_vec() };
         let proposals: Vec<_> =

@@ -33,7 +33,8 @@ pub(super) fn of_waiting_task(
     let mut occupancy = present_occupancy(state);
     occupancy.set_stakes(Some(Arc::clone(&stakes) as _));
     let options = pass_options(policy, seed);
-    // Another task of the job stands for its gang, and for the many tasks that a pass of migration leaves out.
+    // A gang's decision is reported for its first task, and a pass of migration decides about only a few tasks of a job.
+    // So if the task has no decision of its own, that of another task of its job is shown.
     let heard = || {
         let mut heard = stakes.take_heard();
         let alternatives = heard.remove(&id).or_else(|| heard.into_values().next())?;

@@ -1,7 +1,10 @@
 //! `least-loss` in a live cell, and what else version 6 of the rules changes.
 
+use borgmaster_core::Mirror;
 use borgmaster_core::ask::{LeaderKnowledge, why_of_leader};
 use cell::live::{ExtendedOp, Op, Settings};
+use optimizer_search::budget::Budget;
+use optimizer_search::online;
 use serde_json::{Value, json};
 
 use crate::local::Local;
@@ -174,4 +177,37 @@ fn the_master_moves_a_task_only_when_waiting_has_cost_as_much() {
     assert!(loss(&said, "wait") < loss(&said, "move small/"), "{said}");
     local.run_ms(25_000);
     assert_eq!(["large", "small"].map(|job| local.count(job, "running")), [1, 2]);
+}
+
+#[test]
+fn the_optimizer_evicts_a_gang_for_tasks_that_are_worth_it_only_together() {
+    let mut local = cell(2, "least-loss", 6);
+    submit(
+        &mut local,
+        "old",
+        0,
+        json!({ "count": 2, "limit": { "cpu": 3.5, "ram": 1 }, "run": { "gang": true } }),
+        100,
+    );
+    submit(&mut local, "new", 99, json!({ "count": 8, "limit": { "cpu": 1, "ram": 1 } }), 1);
+    let mut mirror = Mirror::new(local.state().clone());
+    let mut proposals = |local: &Local, budget| {
+        let batch = mirror.batch(local.now()).expect("the losses have changed");
+        let plan =
+            batch.plan(|start, tasks, options| online::plan(start, tasks, options, budget, None));
+        mirror.propose(local.now(), plan, 2000)
+    };
+
+    // 2 × 1.99 × (wait + 60) reaches 1.75 × (100 + wait + 60) after 18 s. One task alone would wait for two hours.
+    assert_eq!(proposals(&local, Budget::Steps(100)), []);
+    local.run_ms(20_000);
+    assert_eq!(proposals(&local, Budget::ZERO), []);
+    local.run_ms(1000);
+    let proposal = proposals(&local, Budget::Steps(100)).remove(0);
+    assert_eq!(
+        local.ask(Op::Propose(proposal)),
+        Ok(cell::live::Done::Some { done: 8, rejected: 0 })
+    );
+    local.run_ms(5000);
+    assert_eq!([local.count("new", "running"), local.count("old", "running")], [8, 0]);
 }
