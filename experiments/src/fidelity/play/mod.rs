@@ -19,9 +19,11 @@ use std::sync::atomic::AtomicBool;
 
 use anyhow::{Context, ensure};
 use fauxmaster::internal::Run;
+use scheduler::Policy;
 use traces::history::History;
 
 pub use self::args::FidelityArgs;
+use self::args::Variant;
 use self::predict::Predictor;
 use self::report::{Report, Row};
 use self::site::Site;
@@ -79,6 +81,12 @@ pub fn fidelity(
             "--queue slurm: a live cell has Slurm's defaults, and not the trace's settings"
         );
         workload.notes.push("slurm backfills at its usual interval in real time".to_owned());
+    }
+    let weighs_losses = |variant: &Variant| {
+        Policy::by_name(&variant.policy).is_ok_and(|policy| policy.abilities().weighs_losses)
+    };
+    if workload.speed_up != 1.0 && variants.iter().any(weighs_losses) {
+        workload.notes.push("least-loss weighs waits and lost work in real time, so it decides differently than at the trace's own speed".to_owned());
     }
     let predictor = Predictor::new(replay, history, host);
     workload.keep(&predictor.placeable(&workload)?)?;

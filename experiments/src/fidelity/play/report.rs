@@ -418,6 +418,7 @@ mod tests {
                 wait_s: 0.0,
                 task_count: 1,
                 preemptions: 0,
+                lost_work_core_s: 0.0,
             }]
         };
         let [simulated, measured] =

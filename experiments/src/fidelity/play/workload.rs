@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::ensure;
 use cell::spec::{JobSpec, MachineSpec};
-use cell::{JobId, MachineId, Resources};
+use cell::{JobId, MachineId, MilliCpu, Resources};
 use traces::history::{History, TaskNumber, What};
 use traces::internal::original_job;
 
@@ -35,6 +35,8 @@ pub(super) struct Job {
     /// The spec without its name and the jobs before it.
     pub spec: JobSpec,
     pub runs_ms: Vec<u64>,
+    /// The CPU limit of each task.
+    pub cpus: Vec<MilliCpu>,
     /// Positions of the jobs that have to end first.
     pub after: Vec<usize>,
 }
@@ -206,6 +208,7 @@ impl Workload {
                 at_ms,
                 spec,
                 runs_ms,
+                cpus: limits.iter().map(|limit| limit.cpu).collect(),
                 after,
             });
         }
