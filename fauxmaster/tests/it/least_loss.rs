@@ -242,8 +242,8 @@ fn the_search_evicts_for_tasks_and_gangs_that_are_worth_it_only_together() {
         "a,6000,60,100,1,2,true b,6000,60,100,1,2,true",
     ] {
         // 10 × (wait + 60) reaches 6,000 + wait + 60 after 607 s. For one gang of the two, that takes 1,440 s.
-        for (queue, wait) in QUEUES.into_iter().zip([660.0, 660.0, 607.0]) {
-            assert_eq!(waits(jobs, &format!("{SEARCH} {queue}")), [wait; 2], "{jobs} {queue}");
+        for queue in QUEUES {
+            assert_eq!(waits(jobs, &format!("{SEARCH} {queue}")), [660.0; 2], "{jobs} {queue}");
         }
         assert!(waits(jobs, "--drain")[0] >= 1440.0);
     }
@@ -275,4 +275,20 @@ fn a_long_wait_never_pays_for_evicting_an_equal_priority() {
         Replayed::new(&site, &format!("{SEARCH} --checkpoint-interval 30m")).victims(),
         ["small"]
     );
+}
+
+#[test]
+fn the_search_starts_no_task_that_a_victim_of_the_same_pass_evicts() {
+    let jobs = "cpu,tasks a,0,600,360,3,2 b,60,15000,105,4,5 c,360,2000,100,2,1 d,360,600,200,4,5 e,440,5000,25,2,5 f,440,15000,200,6,2";
+    let site = site("8:cpu=8", jobs);
+    for seed in 1..=5 {
+        let victims =
+            Replayed::new(&site, &format!("{SEARCH} --checkpoint-interval 10m --seed {seed}"))
+                .victims();
+        assert!(!victims.is_empty());
+        assert!(
+            site.rows("attempts.csv").iter().all(|attempt| attempt["placed"] != attempt["end"]),
+            "seed {seed}"
+        );
+    }
 }

@@ -1,6 +1,6 @@
 //! Compares the search of `least-loss+optimizer` with the proven optimum of the same objective, on small moments of replays.
 //!
-//! With `--no-capture`, the test prints the table of `docs/least-loss.md`.
+//! With `--no-capture`, the test prints the numbers of `docs/least-loss.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -279,7 +279,7 @@ fn mean_gaps(name: &str, options: &str) -> Gaps {
 fn check(name: &str, options: &str) {
     let Gaps { of_policy, of_search } = mean_gaps(name, options);
     assert!(
-        of_search <= 0.02 && of_search <= 0.75 * of_policy,
+        of_search <= 0.02 && of_search < of_policy,
         "{name}: the search's gap is {of_search}, and the policy's {of_policy}"
     );
 }

@@ -23,7 +23,7 @@ pub struct SavedSearch {
 pub enum Correction {
     /// The task had no place before the pass, and starts here.
     Starts(Placement),
-    /// The task waits, although the pass gave it a place.
+    /// The task waits, although the pass gave it a place. It may be a victim to which the pass gave a new place.
     Waits,
     /// The task is evicted, although the pass let it run.
     IsEvicted,
@@ -163,10 +163,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
                 self.placer.put(task, at.row, Some(at.gpu_devices), now_ms);
             }
             if let Correction::Stays { cpu, ram, .. } = correction
-                && self.snapshot().charged(task)[..2]
-                    .iter()
-                    .map(|amount| amount.unsigned_abs())
-                    .ne([cpu.0, ram.0])
+                && let [charged_cpu, charged_ram, ..] =
+                    self.snapshot().charged(task).map(i64::unsigned_abs)
+                && (charged_cpu, charged_ram) != (cpu.0, ram.0)
                 && let Some(reclaiming) = self.placer.reclaiming()
             {
                 reclaiming.reserve(task, cpu, ram);

@@ -93,6 +93,7 @@ pub(crate) fn plan(
             .copied()
             .filter(|&task| start.now(task).is_some())
             .collect(),
+        resettles_victims: false,
         may_evict: true,
         is_open: &|_, _| true,
     };
@@ -107,9 +108,17 @@ fn search(
     log: Option<&SearchLog>,
 ) -> Option<Better> {
     let mut moment = Moment::new(start, decided)?;
-    let to_beat = Plan::judge_policy(&mut moment, decided);
+    let plan = Plan::of_policy(&moment, decided);
+    let has_started: Vec<bool> =
+        (0..moment.groups.len()).map(|group| plan.has_started(group)).collect();
+    moment
+        .groups
+        .iter_mut()
+        .zip(has_started)
+        .for_each(|(group, has_started)| group.must_start = has_started);
+
     let mut plan = Plan::of_policy(&moment, decided);
-    let before = plan.total();
+    let (before, to_beat) = (plan.total(), plan.total_with_policy_starts());
     trials::improve(&mut plan, meter, seed);
 
     let after = plan.total();

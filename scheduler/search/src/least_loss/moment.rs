@@ -4,9 +4,10 @@
 //! It follows these rules:
 //!
 //! - A group starts as a whole, and a victim leaves as a whole.
-//! - A task uses only room that is free, or that victims of a lower priority leave. So a long wait never pays for the eviction
-//!   of an equal or higher priority.
-//! - Every group that the policy starts in such room also starts in the plan. So no task loses its turn to the search.
+//! - The *rule of room*: a task uses only room that is free, or that victims of a lower priority leave. For example, if
+//!   production evicts a large task of priority 0, no other task of priority 0 gets the rest of that room. Otherwise its long
+//!   wait would pay for the eviction of an equal.
+//! - Every group that the policy starts within the rule of room also starts in the plan, so it loses no turn to the search.
 //! - The waiting of production counts before any other loss.
 //!
 //! A moment leaves out the groups that cannot start, and the victims that lose more than any plan could gain.
@@ -32,7 +33,9 @@ pub(super) struct Decided<'d, 'c> {
     pub groups: Vec<Vec<TaskId>>,
     /// The tasks that ran before the pass, and were evicted.
     pub evicted: BTreeSet<TaskId>,
-    /// Whether the search may evict other tasks than those.
+    /// Whether those keep the new places that the policy has found for them. The search then leaves that room alone.
+    pub resettles_victims: bool,
+    /// Whether the search may evict other tasks than the policy's victims.
     pub may_evict: bool,
     /// Whether the search may choose a row for a task.
     pub is_open: &'d dyn Fn(TaskId, usize) -> bool,
@@ -58,7 +61,9 @@ pub struct Group {
     pub priority: Priority,
     /// The loss if it goes on waiting.
     pub loss: Loss,
-    /// Whether every plan has to start it.
+    /// Whether the policy starts it.
+    pub is_started_by_policy: bool,
+    /// Whether every plan has to start it, because the policy does so within the rule of room.
     pub must_start: bool,
     /// Its tasks.
     pub tasks: Vec<Waiter>,
@@ -134,7 +139,8 @@ impl Moment {
         let group = |tasks: &Vec<TaskId>| Group {
             priority: snapshot.cell().job(tasks[0].job).priority,
             loss: objective.of_waiting(snapshot, tasks),
-            must_start: has_started(&tasks[0]),
+            is_started_by_policy: has_started(&tasks[0]),
+            must_start: false,
             tasks: tasks.iter().map(|&task| Waiter { task, kind: 0 }).collect(),
         };
         let takes_part = |tasks: &&Vec<TaskId>| {
@@ -143,25 +149,32 @@ impl Moment {
         let groups: Vec<Group> = decided.groups.iter().filter(takes_part).map(group).collect();
         let top_priority = groups.iter().map(|group| group.priority).max()?;
         let mut moment = Self {
-            free: (0..snapshot.machine_count()).map(|row| Space::free_on(snapshot, row)).collect(),
+            free: free_rooms(snapshot, decided),
             groups,
             kinds: Vec::new(),
             victims: victims(start, &objective, decided, top_priority),
         };
 
+        // Fewer groups can pay for fewer victims, and fewer victims leave room for fewer groups.
         moment.drop_hopeless_groups(snapshot);
         moment.drop_costly_victims(decided);
         moment.drop_hopeless_groups(snapshot);
-        if decided.evicted.is_empty() && moment.groups.iter().all(|group| group.must_start) {
+        if decided.evicted.is_empty()
+            && moment.groups.iter().all(|group| group.is_started_by_policy)
+        {
             return None;
         }
 
         moment.groups.sort_by_key(|group| {
-            (!group.must_start, !group.priority.band().is_prod(), Reverse(group.loss.to_bits()))
+            (
+                !group.is_started_by_policy,
+                !group.priority.band().is_prod(),
+                Reverse(group.loss.to_bits()),
+            )
         });
-        moment
-            .groups
-            .truncate(moment.groups.partition_point(|group| group.must_start) + WAITING_COUNT_MAX);
+        moment.groups.truncate(
+            moment.groups.partition_point(|group| group.is_started_by_policy) + WAITING_COUNT_MAX,
+        );
         moment.find_kinds(start, decided);
         moment.drop_costly_victims(decided);
         (!moment.groups.is_empty()).then_some(moment)
@@ -184,9 +197,9 @@ impl Moment {
     /// Drops the groups that would lack room even if all their victims left.
     fn drop_hopeless_groups(&mut self, snapshot: &Snapshot<'_>) {
         let mut rooms_by_priority = BTreeMap::new();
-        let mut slot_counts = BTreeMap::new();
+        let mut answers = BTreeMap::new();
         let mut groups = std::mem::take(&mut self.groups);
-        groups.retain(|Group { priority, tasks, must_start, .. }| {
+        groups.retain(|Group { priority, tasks, is_started_by_policy, .. }| {
             let demand = demand_of(snapshot, tasks[0].task);
             let need_count =
                 tasks.iter().filter(|waiter| demand_of(snapshot, waiter.task) == demand).count();
@@ -196,8 +209,8 @@ impl Moment {
                 let open = rooms.iter().enumerate().filter(|&(row, _)| !snapshot.is_closed(row));
                 open.flat_map(|(_, &room)| slots(room, &demand)).nth(need_count - 1).is_some()
             };
-            *must_start
-                || *slot_counts.entry((*priority, demand, need_count)).or_insert_with(has_slots)
+            *is_started_by_policy
+                || *answers.entry((*priority, demand, need_count)).or_insert_with(has_slots)
         });
         self.groups = groups;
     }
@@ -210,7 +223,7 @@ impl Moment {
             .filter(|victim| victim.is_among(&decided.evicted))
             .map(|victim| victim.loss)
             .sum();
-        let left_waiting = || self.groups.iter().filter(|group| !group.must_start);
+        let left_waiting = || self.groups.iter().filter(|group| !group.is_started_by_policy);
         // Production may evict at any loss, and other groups may have to make way for it.
         if left_waiting().any(|group| group.priority.band().is_prod()) {
             return;
@@ -247,6 +260,18 @@ impl Moment {
     }
 }
 
+fn free_rooms(start: &Snapshot<'_>, decided: &Decided<'_, '_>) -> Vec<Space> {
+    let mut rooms: Vec<Space> =
+        (0..start.machine_count()).map(|row| Space::free_on(start, row)).collect();
+    for &task in decided.evicted.iter().filter(|_| decided.resettles_victims) {
+        if let Some(at) = decided.end.placement(task) {
+            let room = rooms[at.row];
+            rooms[at.row] = room.minus(&room.least(&Space::held_by(decided.end, task)));
+        }
+    }
+    rooms
+}
+
 /// Yields once for each task that some room holds.
 fn slots(mut room: Space, demand: &Demand) -> impl Iterator<Item = ()> {
     std::iter::from_fn(move || room.holds(demand).then(|| room.take(demand)))
@@ -263,9 +288,9 @@ fn kind_of(
     let demand = demand_of(snapshot, task);
     let priority = snapshot.cell().job(task.job).priority;
     let machine_limit = machine_limit(snapshot.cell(), task.job);
-    // No victim frees any of the room that is promised to production.
-    let mut promised = snapshot.charged(task);
-    promised[..4].fill(0);
+    // Production's limits have to fit beside its other limits, and no victim frees any of that room.
+    let [.., production_cpu, production_ram] = snapshot.charged(task);
+    let promised = [0, 0, 0, 0, production_cpu, production_ram];
 
     let chosen_row = decided.end.placement(task).map(|at| at.row);
     let may_choose = start.is_free(task);

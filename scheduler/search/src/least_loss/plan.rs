@@ -78,7 +78,7 @@ pub(super) struct Plan<'m> {
 }
 
 impl<'m> Plan<'m> {
-    /// Returns the policy's plan, without the groups that use the room of an equal or higher priority.
+    /// Returns the policy's plan, without the starts that break the rule of room.
     pub(super) fn of_policy(moment: &'m Moment, decided: &Decided<'_, '_>) -> Self {
         let mut plan = Self::empty(moment);
         for victim in (0..moment.victims.len())
@@ -99,18 +99,6 @@ impl<'m> Plan<'m> {
         }
         plan.spare_all();
         plan
-    }
-
-    /// Returns the loss that a search has to beat, and frees the groups that [`Plan::of_policy`] leaves out from having to start.
-    pub(super) fn judge_policy(moment: &mut Moment, decided: &Decided<'_, '_>) -> Total {
-        let plan = Plan::of_policy(moment, decided);
-        let to_beat = plan.total_if(|group| moment.groups[group].must_start);
-        let has_started: Vec<bool> =
-            (0..moment.groups.len()).map(|group| plan.has_started(group)).collect();
-        for (group, has_started) in moment.groups.iter_mut().zip(has_started) {
-            group.must_start = has_started;
-        }
-        to_beat
     }
 
     fn empty(moment: &'m Moment) -> Self {
@@ -139,6 +127,11 @@ impl<'m> Plan<'m> {
 
     pub(super) fn total(&self) -> Total {
         self.total_if(|group| self.has_started(group))
+    }
+
+    /// Returns the loss if the groups that the policy starts outside of the rule of room count as started too.
+    pub(super) fn total_with_policy_starts(&self) -> Total {
+        self.total_if(|group| self.moment.groups[group].is_started_by_policy)
     }
 
     fn total_if(&self, has_started: impl Fn(usize) -> bool) -> Total {

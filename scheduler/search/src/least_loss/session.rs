@@ -11,6 +11,10 @@ use super::{Better, SearchLog, search};
 use crate::budget::Budget;
 use crate::state::{Held, State};
 
+/// While tasks wait by choice and the policy evicts nobody, the search considers evictions once in this time. Our choice: under
+/// the master's rules, a search at each of the policy's reviews made a replay forty times as slow.
+const REVIEW_EVERY_MS: u64 = 60_000;
+
 /// Makes one pass. `state` is a copy of the session's cell, before and after.
 pub(crate) fn pass<'a, 'c: 'a>(
     session: &mut Session<'a, 'c>,
@@ -20,8 +24,10 @@ pub(crate) fn pass<'a, 'c: 'a>(
     now_ms: u64,
 ) -> Vec<Step> {
     let mut meter = budget.start();
-    // Tasks that have chosen to wait ask for a pass at their next review.
-    let is_review = session.wakes_at_ms().is_some_and(|at_ms| at_ms <= now_ms);
+    // Tasks that have chosen to wait ask for a pass at each of their reviews.
+    let is_review = session
+        .wakes_at_ms()
+        .is_some_and(|at_ms| at_ms.next_multiple_of(REVIEW_EVERY_MS) <= now_ms);
     let mut steps = session.place_admitted(now_ms);
 
     let evicted: BTreeSet<TaskId> = evictions(&steps)
@@ -34,6 +40,7 @@ pub(crate) fn pass<'a, 'c: 'a>(
             end: session.snapshot(),
             groups: groups(session, state, &steps),
             evicted,
+            resettles_victims: true,
             may_evict,
             is_open: &|task, row| session.leaves_open(task, row),
         };
@@ -117,23 +124,33 @@ fn replace<'a, 'c: 'a>(
 
     let victims: BTreeSet<TaskId> = evictions(&steps).map(|eviction| eviction.task).collect();
     let old_tasks: BTreeSet<TaskId> = old_steps.iter().map(task_of).collect();
-    for &task in old_tasks.union(&victims) {
-        let correction = match Held::of(before.snapshot(), task) {
-            _ if !old_tasks.contains(&task) => Correction::IsEvicted,
-            Some(held) if !victims.contains(&task) => {
-                let (cpu, ram) = held.reservation();
-                Correction::Stays { at: held.at, cpu, ram }
-            }
-            _ if session.snapshot().placement(task).is_some() => Correction::Waits,
-            _ => continue,
-        };
-        corrections.entry(task).or_insert(correction);
+    for &task in victims.difference(&old_tasks) {
+        corrections.insert(task, Correction::IsEvicted);
+    }
+    for task in old_tasks {
+        if let Some(held) = Held::of(before.snapshot(), task).filter(|_| !victims.contains(&task)) {
+            let (cpu, ram) = held.reservation();
+            corrections.insert(task, Correction::Stays { at: held.at, cpu, ram });
+        } else if session.snapshot().placement(task).is_some() {
+            corrections.entry(task).or_insert(Correction::Waits);
+        }
     }
     session.correct(&Vec::from_iter(corrections), now_ms);
 
-    // The policy finds new places for the victims, and gives away the room that the rules of a moment keep from lower priorities.
-    if victims.is_empty() || !session.holds_victims() {
+    // The policy finds new places for the victims, and gives away the room that the rule of room keeps from lower priorities.
+    if !session.holds_victims() {
+        session.place_admitted(now_ms).into_iter().for_each(|step| append(&mut steps, step));
+    } else if victims.is_empty() {
         steps.extend(session.place_admitted(now_ms));
     }
     steps
+}
+
+/// Appends a step. If it evicts a task that an earlier step has placed, that task never starts, so both steps are left out.
+fn append(steps: &mut Vec<Step>, step: Step) {
+    let is_its_start = |earlier: &Step| matches!((earlier, &step), (Step::Placed { task, .. }, Step::Evicted { task: victim, .. }) if task == victim);
+    match steps.iter().rposition(is_its_start) {
+        Some(position) => _ = steps.remove(position),
+        None => steps.push(step),
+    }
 }

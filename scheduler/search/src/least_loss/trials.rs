@@ -23,6 +23,9 @@ const ROW_COUNT: usize = 16;
 /// our choices.
 const FRUITLESS_COUNT: usize = 30;
 
+/// A trial takes one step of the budget, and one more for this many machines that it tries. So large gangs get fewer trials.
+const OFFER_COUNT_PER_STEP: u64 = 50;
+
 /// The cheapest way in which one machine takes a task.
 struct Offer {
     row: usize,
@@ -60,16 +63,19 @@ struct Trials<'p, 'm> {
     /// The most promising machines for each kind.
     shortlists: Vec<Vec<usize>>,
     prices: Prices,
+    /// The number of machines that the present trial has tried.
+    offer_count: u64,
     random: ChaCha8Rng,
 }
 
-/// Lowers the loss of a plan. Each trial is one step of the budget.
+/// Lowers the loss of a plan.
 pub(super) fn improve(plan: &mut Plan<'_>, meter: &mut Meter, seed: u64) {
     let fruitless_count_max = FRUITLESS_COUNT * (plan.moment.kinds.len() + 1);
     let mut trials = Trials {
         shortlists: shortlists(plan),
         plan,
         prices: Prices::True,
+        offer_count: 0,
         random: ChaCha8Rng::seed_from_u64(seed),
     };
     let by_policy: Vec<Vec<Placement>> = (0..trials.plan.moment.groups.len())
@@ -77,7 +83,9 @@ pub(super) fn improve(plan: &mut Plan<'_>, meter: &mut Meter, seed: u64) {
         .collect();
     let mut best = trials.plan.total();
     let mut fruitless_count = 0;
-    while fruitless_count < fruitless_count_max && meter.step() {
+    while fruitless_count < fruitless_count_max
+        && meter.spend(1 + std::mem::take(&mut trials.offer_count) / OFFER_COUNT_PER_STEP)
+    {
         let mark = trials.plan.mark();
         if trials.make_one(mark).is_some() && trials.plan.total().is_below(best) {
             best = trials.plan.total();
@@ -172,7 +180,8 @@ impl Trials<'_, '_> {
         let other = self.random.random_range(0..moment.groups.len());
         let other_row = self.plan.places(other).choose(&mut self.random).map(|at| at.row);
 
-        let rows = [Some(row), other_row.filter(|_| self.random.random())];
+        let ruins_two_rows = self.random.random();
+        let rows = [Some(row), other_row.filter(|_| ruins_two_rows)];
         let mut ruined: Vec<usize> =
             rows.into_iter().flatten().flat_map(|row| self.plan.groups_on(row)).collect();
         ruined.sort_unstable();
@@ -180,7 +189,8 @@ impl Trials<'_, '_> {
         ruined.retain(|&group| group != lead);
         ruined.shuffle(&mut self.random);
         ruined.iter().chain([&lead]).for_each(|&group| self.plan.remove(group));
-        if self.random.random() {
+        let forgets_victims = self.random.random();
+        if forgets_victims {
             self.plan.spare_all();
         }
 
@@ -190,9 +200,8 @@ impl Trials<'_, '_> {
             .staying_below(row, moment.groups[lead].priority)
             .map(|resident| resident.victim)
             .collect();
-        if self.random.random()
-            && let Some(&victim) = residents.choose(&mut self.random)
-        {
+        let begins_with_victim = self.random.random();
+        if begins_with_victim && let Some(&victim) = residents.choose(&mut self.random) {
             self.plan.evict(victim);
         }
 
@@ -204,7 +213,8 @@ impl Trials<'_, '_> {
         }
 
         self.prices = Prices::True;
-        if self.random.random() {
+        let attracts_groups = self.random.random();
+        if attracts_groups {
             self.attract(&self.plan.rows_changed_since(mark));
             self.plan.spare_all();
         }
@@ -306,6 +316,7 @@ impl Trials<'_, '_> {
             if limit < 0.0 {
                 break;
             }
+            self.offer_count += 1;
             best = offer(plan, self.prices, kind, row, limit).or(best);
         }
         best
