@@ -10,6 +10,7 @@ use scheduler::own::view::{FinishedJob, Past, Timeline};
 use scheduler::{Draft, Occupancy, PassOptions, Snapshot};
 
 use crate::backlog::AGAIN_MS;
+use crate::hidden_rules::HiddenRules;
 use crate::plan::{Origin, PASS_TASK_COUNT_MAX, pass_options, policy_of};
 use crate::stakes::with_stakes;
 use crate::{EntryError, LiveOccupancy, PROPOSE_AGAIN_MS, decode};
@@ -157,15 +158,17 @@ impl Mirror {
         // Kubernetes' policies preempt by other rules than the search does.
         let policy = Some(policy_of(state)).filter(|it| it.abilities().plans);
         let policy = policy.unwrap_or_else(|| scheduler::policies().swap_remove(0));
+        let tasks: Vec<TaskId> = keys.into_iter().filter_map(|key| state.task_id(key)).collect();
+        let hidden = HiddenRules::new(state, &tasks.iter().map(|task| task.job).collect());
         Some(Batch {
-            cell: with_ages(state, now),
+            cell: with_ages(hidden.applied_to(state.cell()).into_owned(), state, now),
             occupancy: with_stakes(
                 Occupancy::clone(self.occupancy.get(state)),
                 state,
                 now,
                 &policy,
             ),
-            tasks: keys.into_iter().filter_map(|key| state.task_id(key)).collect(),
+            tasks,
             options: pass_options(policy, scheduler::mix(state.index())),
             origin: Origin::of(state, 0),
         })
@@ -243,8 +246,7 @@ impl Mirror {
 }
 
 /// Returns the cell with the time for which each task that may be preempted has had its place.
-fn with_ages(state: &State, now: Timestamp) -> Cell {
-    let mut cell = state.cell().clone();
+fn with_ages(mut cell: Cell, state: &State, now: Timestamp) -> Cell {
     for (slot, job) in
         state.jobs().filter(|(slot, _)| !state.cell().job(*slot).priority.band().is_prod())
     {
