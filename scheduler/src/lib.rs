@@ -78,6 +78,7 @@ pub mod internal {
         Schedulers, Undecided, Work,
     };
     pub use crate::hooks::{DECIDES_ALONE, NO_RECLAMATION};
+    pub use crate::loss::alternatives::of_proposal;
     pub use crate::loss::cover::{Candidate, Cover, cheapest};
     pub use crate::loss::objective::{Loss, Objective, PATIENCE_MS, stake_of};
     pub use crate::loss::space::{Space, demand_of};

@@ -42,7 +42,7 @@ pub(crate) const PASS_TASK_COUNT_MAX: usize = 20_000;
 /// State that a master keeps for its schedulers.
 #[derive(Debug, Default)]
 pub(crate) struct Planner {
-    occupancy: LiveOccupancy,
+    pub(crate) occupancy: LiveOccupancy,
     /// Tasks whose assignment is proposed and not applied yet, with the time of the proposal.
     proposed: BTreeMap<TaskKey, Timestamp>,
     /// Waiting tasks, by the scheduler that plans them.

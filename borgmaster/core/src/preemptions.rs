@@ -6,12 +6,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use cell::borglet::{Incarnation, TaskKey};
-use cell::live::State;
+use cell::live::{Proposal, State, Target, Timestamp};
 use cell::{MachineId, TaskId};
-use scheduler::internal::{Alternatives, Patience, Way};
+use scheduler::internal::{Alternatives, Patience, Way, of_proposal};
+use scheduler::{Occupancy, Snapshot};
 
-use crate::Core;
-use crate::plan::Origin;
+use crate::plan::{Origin, policy_of};
+use crate::stakes::with_stakes;
+use crate::{Core, LiveOccupancy};
 
 /// The maximum number of victims with a note. Each takes a few hundred bytes.
 const NOTE_COUNT_MAX: usize = 10_000;
@@ -85,6 +87,12 @@ pub struct PreemptionNote {
     pub(crate) decision: Arc<Decision>,
 }
 
+#[derive(Default)]
+struct ProposedOnMachine {
+    tasks: Vec<TaskId>,
+    victims: Vec<TaskId>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Preemptions {
     notes: BTreeMap<TaskKey, PreemptionNote>,
@@ -93,6 +101,52 @@ pub(crate) struct Preemptions {
 }
 
 impl Preemptions {
+    /// Notes the evictions that the optimizer proposes. All tasks that it starts on one machine count as one decision.
+    pub(crate) fn add_proposal(
+        &mut self,
+        state: &State,
+        occupancy: &mut LiveOccupancy,
+        now: Timestamp,
+        proposal: &Proposal,
+    ) {
+        if proposal.assignments.iter().all(|(assignment, _)| assignment.victims.is_empty()) {
+            return;
+        }
+        let policy = policy_of(state);
+        if !policy.abilities().weighs_losses {
+            return;
+        }
+
+        let occupancy = with_stakes(Occupancy::clone(occupancy.get(state)), state, now, &policy);
+        let snapshot = Snapshot::resume(state.cell(), occupancy);
+        let mut by_row: BTreeMap<usize, ProposedOnMachine> = BTreeMap::new();
+        for (assignment, _) in &proposal.assignments {
+            if let (Target::Machine(machine), Some(task)) =
+                (assignment.on, state.task_id(assignment.task))
+            {
+                let victims =
+                    assignment.victims.iter().filter_map(|&(victim, _)| state.task_id(victim));
+                let proposed = by_row.entry(machine.index()).or_default();
+                // The first task names the decision, so it has to be one that evicts.
+                let position = if assignment.victims.is_empty() { proposed.tasks.len() } else { 0 };
+                proposed.tasks.insert(position, task);
+                proposed
+                    .victims
+                    .extend(victims.filter(|&victim| snapshot.placement(victim).is_some()));
+            }
+        }
+        for (&row, ProposedOnMachine { tasks, victims }) in by_row.range(..snapshot.machine_count())
+        {
+            if !victims.is_empty() {
+                self.add(
+                    state,
+                    &Origin::of(state, 0),
+                    &of_proposal(&snapshot, tasks, row, victims.clone()),
+                );
+            }
+        }
+    }
+
     /// Notes the decision of a pass for each task that it evicts, including the rest of a victim's gang.
     pub(crate) fn add(&mut self, state: &State, origin: &Origin, alternatives: &Alternatives) {
         let Some(chosen) = alternatives.ways.first() else { return };

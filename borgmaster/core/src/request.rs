@@ -101,6 +101,12 @@ impl Core {
             && self.state.may(&request.user, Capability::Cell)
         {
             leader.outside.heard(&self.state, now, proposal);
+            leader.preemptions.add_proposal(
+                &self.state,
+                &mut self.planner.occupancy,
+                now,
+                proposal,
+            );
             leader.stats.optimizer.get_or_insert_default();
             // A sign of life changes nothing, and would only fill the log.
             if proposal.assignments.is_empty() {

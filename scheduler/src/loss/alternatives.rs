@@ -2,6 +2,7 @@
 
 use cell::TaskId;
 
+use super::prices::Prices;
 use super::{Loss, Objective};
 use crate::state::snapshot::Snapshot;
 use crate::state::stakes::{Alternatives, Outcome, Way};
@@ -24,6 +25,33 @@ pub(crate) fn way(
     Way { is_move: false, tasks, machines, loss }
 }
 
+/// Describes a decision of another scheduler, which evicts some tasks from a row in order to start others there.
+#[must_use]
+pub fn of_proposal(
+    snapshot: &Snapshot<'_>,
+    tasks: &[TaskId],
+    row: usize,
+    victims: Vec<TaskId>,
+) -> Alternatives {
+    let objective = Objective::new(snapshot, true);
+    let loss = Prices::new(&objective, snapshot, &[]).bill(&victims, &|_| true).loss;
+    describe(&objective, snapshot, tasks, vec![way(snapshot, [row].into_iter(), victims, loss)])
+}
+
+fn describe(
+    objective: &Objective,
+    snapshot: &Snapshot<'_>,
+    tasks: &[TaskId],
+    ways: Vec<Way>,
+) -> Alternatives {
+    Alternatives {
+        task: tasks[0],
+        waiting_loss: objective.of_waiting(snapshot, tasks),
+        patience: objective.patience(snapshot, tasks),
+        ways,
+    }
+}
+
 /// Reports a decision about a task or a gang. The cheapest way comes first.
 pub(crate) fn report(
     objective: &Objective,
@@ -32,11 +60,6 @@ pub(crate) fn report(
     ways: Vec<Way>,
 ) {
     if let Some(stakes) = snapshot.stakes() {
-        stakes.hear(Alternatives {
-            task: tasks[0],
-            waiting_loss: objective.of_waiting(snapshot, tasks),
-            patience: objective.patience(snapshot, tasks),
-            ways,
-        });
+        stakes.hear(describe(objective, snapshot, tasks, ways));
     }
 }

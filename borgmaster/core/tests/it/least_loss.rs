@@ -210,4 +210,27 @@ fn the_optimizer_evicts_a_gang_for_tasks_that_are_worth_it_only_together() {
     );
     local.run_ms(5000);
     assert_eq!([local.count("new", "running"), local.count("old", "running")], [8, 0]);
+
+    // Four tasks on one machine have waited for 22 s.
+    let said = why(&local, "old/0");
+    assert!(said.contains("it was preempted for new/"), "{said}");
+    assert!((loss(&said, "wait") - 1.99 * 82.0 / 60.0).abs() < 0.02, "{said}");
+    assert!((loss(&said, "evict old/") - 1.75 * 182.0 / 60.0).abs() < 0.07, "{said}");
+}
+
+#[test]
+fn the_optimizer_proposes_no_eviction_that_the_settings_forbid() {
+    for policy in ["least-loss", "shape-fit-2"] {
+        let mut local = cell(1, policy, 6);
+        let settings = json!({ "preemption_within_band": false });
+        local.ask(ExtendedOp::Set(serde_json::from_value(settings).unwrap()).into()).unwrap();
+        submit(&mut local, "old", 0, json!({}), 5);
+        submit(&mut local, "new", 99, json!({}), 5);
+
+        let batch = Mirror::new(local.state().clone()).batch(local.now()).unwrap();
+        let plan = batch.plan(|start, tasks, options| {
+            online::plan(start, tasks, options, Budget::Steps(100), None)
+        });
+        assert_eq!(plan.placed_count(), 0, "{policy}");
+    }
 }
