@@ -256,6 +256,7 @@ fn gap(plan: Total, optimum: Total) -> f64 {
 }
 
 /// Returns the mean gaps in a replay.
+#[expect(clippy::print_stdout, reason = "the manual quotes these numbers")]
 fn mean_gaps(name: &str, options: &str) -> Gaps {
     let gaps = |Searched { moment, before, after }: &Searched| {
         let optimum = Program::new(moment).optimum(after.of_production > 0.0);
