@@ -24,17 +24,12 @@ variants:
     - shape-fit-2+optimizer
     - shape-fit-2 --migrate 30s
     - shape-fit-2 --migrate restart
-    - least-loss+optimizer
-    - least-loss --migrate 30s
   priorities:
     - shape-fit-2 --preemption kubernetes
     - borg-hybrid --preemption kubernetes
     - shape-fit-2+optimizer
     - shape-fit-2 --migrate 30s
     - shape-fit-2 --migrate restart
-    - least-loss+optimizer
-    - least-loss --migrate 30s
-    - least-loss --migrate restart
 quick-variants:
   priorities:
     - shape-fit-2 --preemption kubernetes
