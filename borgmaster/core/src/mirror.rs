@@ -4,7 +4,9 @@
 //! plans. The cell goes on while a batch is planned, so each plan is checked against the newest state before it
 //! is proposed. Only what happens after that can make the master refuse a part of it.
 
-use cell::live::{Assignment, Choice, DisruptionsLeft, Op, Proposal, State, Target, Timestamp};
+use cell::live::{
+    Assignment, Choice, DisruptionsLeft, Op, Phase, Proposal, State, Target, Timestamp,
+};
 use cell::{Cell, Host, JobKind, MachineId, TaskId};
 use scheduler::own::view::{FinishedJob, Past, Timeline};
 use scheduler::{Draft, Occupancy, PassOptions, Snapshot};
@@ -14,6 +16,9 @@ use crate::hidden_rules::HiddenRules;
 use crate::plan::{Origin, PASS_TASK_COUNT_MAX, pass_options, policy_of};
 use crate::stakes::with_stakes;
 use crate::{EntryError, LiveOccupancy, PROPOSE_AGAIN_MS, decode};
+
+/// A gang joins a batch after this wait. By then the master's queue has tried to start it, with the policy's own placement.
+const GANG_WAIT_MS_MIN: u64 = 2 * AGAIN_MS;
 
 /// A state that follows the log.
 #[derive(Debug)]
@@ -42,6 +47,7 @@ pub struct Batch {
     cell: Cell,
     occupancy: Occupancy,
     tasks: Vec<TaskId>,
+    gangs: Vec<Vec<TaskId>>,
     options: PassOptions<'static>,
     origin: Origin,
 }
@@ -55,6 +61,14 @@ pub struct BatchPlan {
 }
 
 impl Batch {
+    /// Returns the tasks of each gang that the master has left waiting, if the policy weighs losses. A plan may start
+    /// these gangs too. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gangs(&self) -> Vec<Vec<TaskId>> {
+        self.gangs.clone()
+    }
+
     /// Plans the batch by a function that gets the cell, the tasks, and the options of the cell's own passes.
     pub fn plan(
         self,
@@ -64,7 +78,7 @@ impl Batch {
             &PassOptions<'_>,
         ) -> Vec<(scheduler::Assignment, Choice)>,
     ) -> BatchPlan {
-        let Self { cell, occupancy, tasks, options, origin } = self;
+        let Self { cell, occupancy, tasks, gangs, options, origin } = self;
         let machine_count = occupancy.machine_count();
         let mut allocs: Vec<TaskId> =
             (machine_count..occupancy.row_count()).filter_map(|row| occupancy.alloc(row)).collect();
@@ -83,7 +97,7 @@ impl Batch {
                 assignments.push((assignment, host, choice));
             }
         }
-        BatchPlan { origin, task_count: tasks.len(), assignments }
+        BatchPlan { origin, task_count: tasks.len() + gangs.concat().len(), assignments }
     }
 }
 
@@ -145,13 +159,16 @@ impl Mirror {
         let mut keys: Vec<_> =
             state.waiting().filter(|&key| state.is_eligible(key, now.max(state.now()))).collect();
         keys.retain(|&key| state.task_id(key).is_some_and(|id| !state.is_queued(id.job)));
+        let gangs = waiting_gangs(state, now.max(state.now()));
+        let gang_tasks = gangs.concat();
+        let task_count = keys.len() + gang_tasks.len();
         let is_unchanged = |last: Fruitless| {
             // Losses change with time alone.
             let is_due =
                 || now.since_ms(last.at) >= AGAIN_MS && policy_of(state).abilities().weighs_losses;
-            last.index == state.index() && last.task_count == keys.len() && !is_due()
+            last.index == state.index() && last.task_count == task_count && !is_due()
         };
-        if keys.is_empty() || self.fruitless.is_some_and(is_unchanged) {
+        if task_count == 0 || self.fruitless.is_some_and(is_unchanged) {
             return None;
         }
         keys.sort_unstable();
@@ -159,7 +176,8 @@ impl Mirror {
         let policy = Some(policy_of(state)).filter(|it| it.abilities().plans);
         let policy = policy.unwrap_or_else(|| scheduler::policies().swap_remove(0));
         let tasks: Vec<TaskId> = keys.into_iter().filter_map(|key| state.task_id(key)).collect();
-        let hidden = HiddenRules::new(state, &tasks.iter().map(|task| task.job).collect());
+        let jobs = tasks.iter().chain(&gang_tasks).map(|task| task.job).collect();
+        let hidden = HiddenRules::new(state, &jobs);
         Some(Batch {
             cell: with_ages(hidden.applied_to(state.cell()).into_owned(), state, now),
             occupancy: with_stakes(
@@ -169,6 +187,7 @@ impl Mirror {
                 &policy,
             ),
             tasks,
+            gangs,
             options: pass_options(policy, scheduler::mix(state.index())),
             origin: Origin::of(state, 0),
         })
@@ -243,6 +262,26 @@ impl Mirror {
     pub const fn sign_of_life(&self, patience_ms: u64) -> Proposal {
         Proposal { index: self.state.index(), patience_ms, assignments: Vec::new() }
     }
+}
+
+/// Returns the gangs that a search for the least loss may start, each of which waits as a whole and fits into one proposal.
+fn waiting_gangs(state: &State, now: Timestamp) -> Vec<Vec<TaskId>> {
+    let has_waited = |&task: &TaskId| {
+        state.is_eligible(state.key(task), now)
+            && matches!(state.record(task).phase, Phase::Waiting { since, not_before, .. }
+                if now.since_ms(since.max(not_before)) >= GANG_WAIT_MS_MIN)
+    };
+    let gangs: Vec<Vec<TaskId>> = state
+        .jobs()
+        .filter(|(slot, job)| job.spec.run.gang && state.takes_proposals_for(*slot))
+        .filter(|(_, job)| {
+            (1..=Proposal::ASSIGNMENT_COUNT_MAX).contains(&(job.spec.count as usize))
+        })
+        .map(|(slot, job)| (0..job.spec.count).map(move |position| TaskId { job: slot, position }))
+        .filter(|tasks| tasks.clone().all(|task| state.has_task(task) && has_waited(&task)))
+        .map(Iterator::collect)
+        .collect();
+    if gangs.is_empty() || policy_of(state).abilities().weighs_losses { gangs } else { Vec::new() }
 }
 
 /// Returns the cell with the time for which each task that may be preempted has had its place.

@@ -111,6 +111,22 @@ impl State {
             || self.queue.settings.discipline.is_some() && self.obeys_discipline(slot)
     }
 
+    /// Returns whether a scheduler outside of the master may place a job's tasks. This is unstable.
+    ///
+    /// Such a scheduler knows neither the order of a discipline nor its reservations. From version 6 of the rules on, it
+    /// may start a gang if the queue has no discipline. The state does not check a gang's rack or its growth, so gangs
+    /// with `gang_rack` or `gang_min` stay with the master.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn takes_proposals_for(&self, slot: JobId) -> bool {
+        let run = &self.job_at(slot).spec.run;
+        let is_open_gang = self.rules() >= 6
+            && self.queue.settings.discipline.is_none()
+            && run.gang_rack.is_none()
+            && run.gang_min.is_none();
+        is_open_gang || !self.is_queued(slot)
+    }
+
     /// Returns whether a job that is no gang waits there once the queue has a discipline.
     #[must_use]
     pub fn obeys_discipline(&self, slot: JobId) -> bool {

@@ -60,6 +60,7 @@
 //! - The policy may be `least-loss`.
 //! - Among victims that are otherwise equal, a Borg-style policy preempts those that started last.
 //! - Jobs may state their checkpoint interval, and a move then loses only the work since the last checkpoint.
+//! - A scheduler outside of the master may start a gang if the batch queue has no discipline.
 //!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart

@@ -37,6 +37,23 @@ pub fn plan(
     budget: Budget,
     solver: Option<Solver>,
 ) -> Vec<(Assignment, Choice)> {
+    plan_with_gangs(start, tasks, &[], options, budget, solver)
+}
+
+/// Does the same as [`plan`], and lets the search of a policy that weighs losses start waiting gangs too. This is unstable.
+///
+/// # Panics
+/// If a task already has a place.
+#[doc(hidden)]
+#[must_use]
+pub fn plan_with_gangs(
+    start: Snapshot<'_>,
+    tasks: &[TaskId],
+    gangs: &[Vec<TaskId>],
+    options: &PassOptions<'_>,
+    budget: Budget,
+    solver: Option<Solver>,
+) -> Vec<(Assignment, Choice)> {
     let mut meter = budget.start();
     let Plan { assignments: greedy, end, .. } = pass(&start, tasks, options);
     let weighs_losses = options.policy.abilities().weighs_losses;
@@ -45,7 +62,9 @@ pub fn plan(
         let objective = Objective::of(start.cell(), start.accounting());
         let state = &mut State::new(start, objective);
         if weighs_losses {
-            return least_loss::plan(state, tasks, &greedy, &end, &mut meter, options.seed);
+            let groups =
+                tasks.iter().map(|&task| vec![task]).chain(gangs.iter().cloned()).collect();
+            return least_loss::plan(state, groups, &greedy, &end, &mut meter, options.seed);
         }
         let better = improve(state, tasks, &greedy, |search| {
             search.victims_may_wait = true;

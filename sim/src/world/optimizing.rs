@@ -39,8 +39,9 @@ impl World {
         if let Some(plan) = it.plan.take() {
             ops.extend(it.mirror.propose(now, plan, PATIENCE_MS).into_iter().map(Op::Propose));
         } else if let Some(batch) = it.mirror.batch(now) {
+            let gangs = batch.gangs();
             it.plan = Some(batch.plan(|start, tasks, options| {
-                online::plan(start, tasks, options, Budget::Steps(50), None)
+                online::plan_with_gangs(start, tasks, &gangs, options, Budget::Steps(50), None)
             }));
             self.optimizer = Some(it);
             let longest = if self.random.random_range(0..20) == 0 { 2 * PATIENCE_MS } else { 250 };

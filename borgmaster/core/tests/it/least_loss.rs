@@ -2,7 +2,7 @@
 
 use borgmaster_core::Mirror;
 use borgmaster_core::ask::{LeaderKnowledge, why_of_leader};
-use cell::live::{ExtendedOp, Op, Settings};
+use cell::live::{Done, ExtendedOp, Op, Proposal, Settings};
 use optimizer_search::budget::Budget;
 use optimizer_search::online;
 use serde_json::{Value, json};
@@ -204,10 +204,7 @@ fn the_optimizer_evicts_a_gang_for_tasks_that_are_worth_it_only_together() {
     assert_eq!(proposals(&local, Budget::ZERO), []);
     local.run_ms(1000);
     let proposal = proposals(&local, Budget::Steps(100)).remove(0);
-    assert_eq!(
-        local.ask(Op::Propose(proposal)),
-        Ok(cell::live::Done::Some { done: 8, rejected: 0 })
-    );
+    assert_eq!(local.ask(Op::Propose(proposal)), Ok(Done::Some { done: 8, rejected: 0 }));
     local.run_ms(5000);
     assert_eq!([local.count("new", "running"), local.count("old", "running")], [8, 0]);
 
@@ -216,6 +213,72 @@ fn the_optimizer_evicts_a_gang_for_tasks_that_are_worth_it_only_together() {
     assert!(said.contains("it was preempted for new/"), "{said}");
     assert!((loss(&said, "wait") - 1.99 * 82.0 / 60.0).abs() < 0.02, "{said}");
     assert!((loss(&said, "evict old/") - 1.75 * 182.0 / 60.0).abs() < 0.07, "{said}");
+}
+
+/// Returns what `optimizer serve` would propose now.
+fn optimized(local: &Local) -> Option<Proposal> {
+    let mut mirror = Mirror::new(local.state().clone());
+    let batch = mirror.batch(local.now())?;
+    let gangs = batch.gangs();
+    let plan = batch.plan(|start, tasks, options| {
+        online::plan_with_gangs(start, tasks, &gangs, options, Budget::Steps(100), None)
+    });
+    mirror.propose(local.now(), plan, 2000).pop()
+}
+
+/// Returns a cell in which two gangs and two single tasks have waited for 21 s for the room of the gang `old`.
+fn cell_with_waiting_gangs(policy: &str, run: &Value) -> Local {
+    let mut local = cell(2, policy, 6);
+    let old = json!({ "count": 2, "limit": { "cpu": 3.5, "ram": 1 }, "run": { "gang": true } });
+    submit(&mut local, "old", if policy == "least-loss" { 0 } else { 99 }, old, 100);
+    let limit = json!({ "cpu": 1, "ram": 1 });
+    for name in ["first", "second"] {
+        submit(&mut local, name, 99, json!({ "count": 3, "limit": limit, "run": run }), 0);
+    }
+    submit(&mut local, "single", 99, json!({ "count": 2, "limit": limit }), 21);
+    assert_eq!(local.count("old", "running"), 2);
+    local
+}
+
+#[test]
+fn the_optimizer_starts_gangs_and_tasks_that_are_worth_an_eviction_only_together() {
+    let mut local = cell_with_waiting_gangs("least-loss", &json!({ "gang": true }));
+    let proposal = optimized(&local).expect("eight tasks outweigh `old` after 18 s");
+
+    // A gang starts as a whole or not at all.
+    let first = local.job("first").uid;
+    let mut part = proposal.clone();
+    part.assignments.retain(|(assignment, _)| assignment.task.job == first);
+    part.assignments.pop();
+    assert_eq!(local.ask(Op::Propose(part)), Ok(Done::Some { done: 0, rejected: 2 }));
+    assert_eq!(local.count("old", "running"), 2);
+
+    assert_eq!(local.ask(Op::Propose(proposal)), Ok(Done::Some { done: 8, rejected: 0 }));
+    local.run_ms(5000);
+    let running = ["first", "second", "single", "old"].map(|job| local.count(job, "running"));
+    assert_eq!(running, [3, 3, 2, 0]);
+}
+
+#[test]
+fn the_optimizer_leaves_other_gangs_to_the_master() {
+    let gang_count = |local: &Local| {
+        Mirror::new(local.state().clone()).batch(local.now()).unwrap().gangs().len()
+    };
+    let plain = json!({ "gang": true });
+    assert_eq!(gang_count(&cell_with_waiting_gangs("shape-fit-2", &plain)), 0);
+    let elastic = json!({ "gang": true, "gang_min": 2 });
+    assert_eq!(gang_count(&cell_with_waiting_gangs("least-loss", &elastic)), 0);
+
+    let mut local = cell_with_waiting_gangs("least-loss", &plain);
+    let proposal = optimized(&local).unwrap();
+    submit(&mut local, "new", 99, json!({ "count": 2, "run": plain }), 0);
+    assert_eq!(gang_count(&local), 2, "the master's queue tries a new gang first");
+
+    let mut queue = local.state().queue_settings().clone();
+    queue.discipline = Some("easy".to_owned());
+    local.ask(Op::ConfigureQueue(queue)).unwrap();
+    assert_eq!(optimized(&local), None);
+    assert_eq!(local.ask(Op::Propose(proposal)), Ok(Done::Some { done: 0, rejected: 8 }));
 }
 
 #[test]

@@ -44,8 +44,9 @@ impl State {
             for unit in of_job.chunks(if gang.is_some() { of_job.len() } else { 1 }) {
                 let (first, choice) = unit[0];
                 let done = match gang {
-                    // Schedulers outside of the master know neither the order of the batch queue nor its reservations.
-                    _ if choice.is_some() && slot.is_some_and(|it| self.is_queued(it)) => {
+                    _ if choice.is_some()
+                        && slot.is_some_and(|slot| !self.takes_proposals_for(slot)) =>
+                    {
                         Err(Refusal::NotYet)
                     }
                     Some(slot) => self.assign_gang(context, slot, unit),

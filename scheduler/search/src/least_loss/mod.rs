@@ -76,9 +76,10 @@ struct Better {
 }
 
 /// Returns assignments for a live cell that lose less than the policy's, which lead from the state to `end`.
+/// `groups` are the waiting gangs and single tasks.
 pub(crate) fn plan(
     start: &mut State<'_>,
-    tasks: &[TaskId],
+    groups: Vec<Vec<TaskId>>,
     by_policy: &[Assignment],
     end: &Snapshot<'_>,
     meter: &mut Meter,
@@ -86,7 +87,7 @@ pub(crate) fn plan(
 ) -> Option<Vec<Assignment>> {
     let decided = Decided {
         end,
-        groups: tasks.iter().map(|&task| vec![task]).collect(),
+        groups,
         evicted: by_policy
             .iter()
             .flat_map(|assignment| &assignment.victims)
