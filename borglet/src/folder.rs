@@ -321,6 +321,17 @@ impl Folder {
         Ok(None)
     }
 
+    /// Opens the folder of a task, which may have been forgotten. Unlike a path, the result stays valid if the folder moves.
+    pub(crate) fn open_task(&self, incarnation: Incarnation) -> io::Result<Option<File>> {
+        for folder in [self.task(incarnation), self.ended(incarnation)] {
+            match File::open(folder) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                opened => return opened.map(Some),
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the record and the folder of the newest incarnation for which `is_wanted` holds,
     /// forgotten ones included.
     pub(crate) fn newest(

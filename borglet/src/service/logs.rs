@@ -1,7 +1,7 @@
 //! Sends what a task wrote, and with `follow` what it writes until it ends.
 
+use std::fs::File;
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -97,13 +97,13 @@ impl Service {
         loop {
             // Ask before reading: if the task has ended, this round reads all that it wrote.
             let is_alive = self.ask(move |machine| machine.is_alive(incarnation)).await?;
-            let folder = self.folder_of(incarnation).await?;
-            let begin = begin(query);
-            let mut open = reading(move || match written {
-                None => Written::open(&folder, &begin),
-                Some(mut written) => written.look(&folder).map(|()| written),
-            })
-            .await?;
+            let mut open = match written {
+                None => {
+                    let (folder, begin) = (self.folder_of(incarnation).await?, begin(query));
+                    reading(move || Written::open(folder, &begin)).await?
+                }
+                Some(mut written) => reading(move || written.look().map(|()| written)).await?,
+            };
             loop {
                 let (read_on, pieces) = reading(move || {
                     let pieces = open.read()?;
@@ -131,12 +131,10 @@ impl Service {
         }
     }
 
-    async fn folder_of(&self, incarnation: Incarnation) -> Result<PathBuf, Status> {
+    async fn folder_of(&self, incarnation: Incarnation) -> Result<File, Status> {
         let host = Arc::clone(&self.host);
-        let found = spawn_blocking(move || host.folder.find(incarnation));
-        let found = found.await.map_err(internal)?.map_err(internal)?;
-        found
-            .map(|(_, folder)| folder)
+        reading(move || host.folder.open_task(incarnation))
+            .await?
             .ok_or_else(|| Status::not_found("the task's logs have been deleted"))
     }
 }

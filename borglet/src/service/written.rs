@@ -10,11 +10,12 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
 
 use borglet_init::{MARK_EVERY_US, Mark, STDERR_FILE, STDOUT_FILE, log_name, marks_name};
 use proto::limits::CHUNK_BYTES_MAX;
 use proto::node::{LogStream, LogsPiece};
+use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::io::Errno;
 
 /// Size of the largest piece, in bytes.
 const PIECE_BYTES: u64 = 64 << 10;
@@ -43,6 +44,8 @@ pub(super) struct Begin {
 /// The output of a task, and how far it was read.
 #[derive(Debug)]
 pub(super) struct Written {
+    /// The task's folder. It is held open, because it gets another path when the task has ended.
+    folder: File,
     streams: [Stream; 2],
     /// Time of the newest output of which all that came before it is known. What is newer waits for
     /// the next look, so that no older output comes after it.
@@ -51,11 +54,11 @@ pub(super) struct Written {
 
 impl Written {
     /// Opens the logs in a task's folder.
-    pub(super) fn open(folder: &Path, begin: &Begin) -> io::Result<Self> {
+    pub(super) fn open(folder: File, begin: &Begin) -> io::Result<Self> {
         let stdout = Stream::new(LogStream::Stdout, STDOUT_FILE);
         let stderr = Stream::new(LogStream::Stderr, STDERR_FILE);
-        let mut written = Self { streams: [stdout, stderr], complete_us: 0 };
-        written.look(folder)?;
+        let mut written = Self { folder, streams: [stdout, stderr], complete_us: 0 };
+        written.look()?;
         let mut begins = [0; 2];
         if let Some(count) = begin.tail_lines {
             begins = last_lines(&written.streams, count)?;
@@ -72,7 +75,8 @@ impl Written {
     }
 
     /// Finds out what was written since the last look.
-    pub(super) fn look(&mut self, folder: &Path) -> io::Result<()> {
+    pub(super) fn look(&mut self) -> io::Result<()> {
+        let folder = &self.folder;
         self.streams.iter_mut().try_for_each(|it| it.find_files(folder))?;
         self.streams.iter_mut().try_for_each(Stream::read_marks)?;
         // A program's output is written in order. So whatever is older than these marks is on disk
@@ -144,19 +148,19 @@ struct Part {
     marks: Vec<Mark>,
 }
 
-/// Opens a file, unless it is missing.
-fn open(path: &Path) -> io::Result<Option<File>> {
-    match File::open(path) {
-        Ok(file) => Ok(Some(file)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
+/// Opens a file of a folder, unless it is missing.
+fn open(folder: &File, name: &str) -> io::Result<Option<File>> {
+    match rustix::fs::openat(folder, name, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()) {
+        Ok(file) => Ok(Some(file.into())),
+        Err(Errno::NOENT) => Ok(None),
+        Err(error) => Err(error.into()),
     }
 }
 
 impl Part {
-    fn open(folder: &Path, name: &str, number: u32) -> io::Result<Option<Self>> {
-        let Some(log) = open(&folder.join(log_name(name, number)))? else { return Ok(None) };
-        let marks_file = open(&folder.join(marks_name(name, number)))?;
+    fn open(folder: &File, name: &str, number: u32) -> io::Result<Option<Self>> {
+        let Some(log) = open(folder, &log_name(name, number))? else { return Ok(None) };
+        let marks_file = open(folder, &marks_name(name, number))?;
         let inode = log.metadata()?.ino();
         let (rest, marks) = (Vec::new(), Vec::new());
         Ok(Some(Self { inode, log, byte_count: 0, marks_file, rest, marks }))
@@ -209,9 +213,10 @@ impl Stream {
     }
 
     /// Opens the files that are newer than those that are known.
-    fn find_files(&mut self, folder: &Path) -> io::Result<()> {
+    fn find_files(&mut self, folder: &File) -> io::Result<()> {
         let newest = self.parts.back().map(|part| part.inode);
-        let present = std::fs::metadata(folder.join(self.name)).map(|it| it.ino());
+        let present =
+            rustix::fs::statat(folder, self.name, AtFlags::empty()).map(|stat| stat.st_ino);
         if newest.is_some() && newest == present.ok() {
             return Ok(());
         }
@@ -452,7 +457,7 @@ mod tests {
         }
 
         fn open(&self, begin: &Begin) -> Written {
-            Written::open(self.folder.path(), begin).unwrap()
+            Written::open(File::open(self.folder.path()).unwrap(), begin).unwrap()
         }
 
         fn read(&self, begin: &Begin) -> String {
@@ -565,11 +570,26 @@ mod tests {
                 task.rotate("stderr");
             }
             if number % 4 == 3 {
-                written.look(task.folder.path()).unwrap();
+                written.look().unwrap();
                 assert_eq!(rest(&mut written), expected);
                 expected.clear();
             }
         }
+    }
+
+    #[test]
+    fn no_output_is_lost_when_the_folder_moves_to_the_ended_tasks() {
+        let (task, ended) = (Task::new(), TempDir::new().unwrap());
+        let mut follower = task.open(&Begin::default());
+        task.write("stdout", 1, "a\n");
+        task.rotate("stdout");
+        task.write("stdout", 2, "b\n");
+        let found = File::open(task.folder.path()).unwrap();
+        fs::rename(task.folder.path(), ended.path().join("1")).unwrap();
+
+        assert_eq!(rest(&mut Written::open(found, &Begin::default()).unwrap()), "a\nb\n");
+        follower.look().unwrap();
+        assert_eq!(rest(&mut follower), "a\nb\n");
     }
 
     #[test]
@@ -579,7 +599,7 @@ mod tests {
         let mut written = task.open(&Begin::default());
         written.complete_us = 0;
         assert_eq!(rest(&mut written), "");
-        written.look(task.folder.path()).unwrap();
+        written.look().unwrap();
         assert_eq!(rest(&mut written), "a\n");
     }
 }
