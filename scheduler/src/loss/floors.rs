@@ -30,6 +30,8 @@ struct Floor {
     computed_ms: u64,
     /// The first time at which a loss may fall.
     expires_ms: u64,
+    /// The lowest loss of any victim, which rules most hosts out without a look at their victims.
+    least: Loss,
     /// Ordered by the lowest loss.
     victims: Vec<Victim>,
 }
@@ -90,12 +92,25 @@ impl Floor {
     /// Prices each missing resource at the best rate of any victim that is affordable by itself.
     #[inline]
     fn bound(&self, prices: &Prices<'_, '_>, need: Need) -> Option<Loss> {
+        if self.least > need.limit && need.lack.iter().any(|&lack| lack > 0) {
+            return None;
+        }
+
         let mut freed = [0; 4];
         let mut lowest = [Loss::INFINITY; 4];
         for victim in self.victims.iter().take_while(|victim| victim.lowest <= need.limit) {
             if victim.priority >= need.priority {
                 continue;
             }
+            // This and all later victims cost at least `victim.lowest`, so they cannot lower a rate that is below that.
+            let is_settled = |resource: usize| {
+                need.lack[resource] <= 0
+                    || freed[resource] >= need.lack[resource] && lowest[resource] <= victim.lowest
+            };
+            if (0..4).all(is_settled) {
+                break;
+            }
+
             let moves = victim.lowest < victim.eviction && prices.may_have_room_for(victim.amounts);
             let loss = if moves { victim.lowest } else { victim.eviction };
             for (resource, amount) in victim.amounts.into_iter().enumerate() {
@@ -160,5 +175,6 @@ impl Floor {
             });
         }
         self.victims.sort_unstable_by_key(|victim| victim.lowest.to_bits());
+        self.least = self.victims.first().map_or(Loss::INFINITY, |victim| victim.lowest);
     }
 }

@@ -144,6 +144,15 @@ pub(super) struct Sum {
     expires_s: u64,
 }
 
+/// The load of the task that is being placed.
+#[derive(Clone, Debug)]
+pub(super) struct TaskLoad {
+    pub load: Load,
+    pub peak_milli_cpu: f32,
+    /// The sum of its CPU over all periods.
+    pub volume: f32,
+}
+
 #[derive(Debug)]
 pub(super) struct Peaks {
     history: Arc<dyn UsageHistory>,
@@ -172,9 +181,10 @@ impl Peaks {
     }
 
     /// Begins a decision, and returns the load of its task.
-    pub(super) fn begin(&mut self, snapshot: &Snapshot<'_>, task: TaskId) -> Sum {
+    pub(super) fn begin(&mut self, snapshot: &Snapshot<'_>, task: TaskId) -> TaskLoad {
         self.now_s = self.history.measured_until_s();
-        self.sum(snapshot, &[task])
+        let Sum { load, peak_milli_cpu, .. } = self.sum(snapshot, &[task]);
+        TaskLoad { volume: load.cpu_volume(), load, peak_milli_cpu }
     }
 
     #[inline]

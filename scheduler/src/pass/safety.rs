@@ -7,7 +7,7 @@ use cell::{Constraint, TaskId};
 use super::Pass;
 use super::equivalence::{Class, ClassIndex};
 use super::loads::{self, Loads};
-use super::peaks::{Peaks, Sum};
+use super::peaks::{Peaks, TaskLoad};
 use super::replicas::{Replicas, Siblings};
 use crate::score::shape_fit::safety::{
     BROKEN_PREFERENCE, Crowding, MISSING_PACKAGES, Parts, load_cost,
@@ -103,7 +103,7 @@ pub(super) struct Terms<'s, 'a, 'c> {
     class: &'s Class,
     task: TaskId,
     siblings: Option<Siblings<'s>>,
-    week: Option<Box<Sum>>,
+    week: Option<Box<TaskLoad>>,
     latest: Option<Used>,
     /// Whether the task has soft rules or packages.
     pub has_preferences: bool,
@@ -221,7 +221,7 @@ impl<'s, 'a, 'c> Terms<'s, 'a, 'c> {
 
         let mut cost = 0.0;
         if capacity.cpu > 0 && machine.peak_milli_cpu + own.peak_milli_cpu > capacity.cpu as f32 {
-            cost += own.load.cpu_cost_on(&machine.load, capacity.cpu as f32);
+            cost += own.load.cpu_cost_on(own.volume, &machine.load, capacity.cpu as f32);
         }
         if capacity.ram > 0 && machine.load.bytes + own.load.bytes > capacity.ram as f32 {
             cost +=

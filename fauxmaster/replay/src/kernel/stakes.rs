@@ -1,6 +1,5 @@
 //! What each task stands to lose, as the scheduler sees it.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -27,8 +26,28 @@ pub(super) struct SharedStakes {
     has_master_rules: bool,
     now_ms: AtomicU64,
     victim_moves_left: AtomicUsize,
-    /// The tasks that wait or run.
-    tasks: RwLock<BTreeMap<TaskId, Stake>>,
+    /// By the index of the job.
+    jobs: RwLock<Vec<JobStakes>>,
+}
+
+/// The stakes of those tasks of a job that wait or run. Without such a task, it holds no memory.
+#[derive(Debug, Default)]
+struct JobStakes {
+    by_position: Vec<Option<Stake>>,
+    count: usize,
+}
+
+impl JobStakes {
+    fn set(&mut self, position: usize, stake: Option<Stake>) {
+        if self.by_position.len() <= position {
+            self.by_position.resize(position + 1, None);
+        }
+        let before = std::mem::replace(&mut self.by_position[position], stake);
+        self.count = self.count + usize::from(stake.is_some()) - usize::from(before.is_some());
+        if self.count == 0 {
+            self.by_position = Vec::new();
+        }
+    }
 }
 
 impl SharedStakes {
@@ -84,11 +103,19 @@ impl SharedStakes {
             }),
             gang_min: gang.map_or(0, |gang| gang.min.unwrap_or(u32::MAX)),
         };
-        self.tasks.write().unwrap_or_else(PoisonError::into_inner).insert(id, stake);
+        self.set(id, Some(stake));
     }
 
     pub(super) fn hide(&self, task: TaskId) {
-        self.tasks.write().unwrap_or_else(PoisonError::into_inner).remove(&task);
+        self.set(task, None);
+    }
+
+    fn set(&self, task: TaskId, stake: Option<Stake>) {
+        let mut jobs = self.jobs.write().unwrap_or_else(PoisonError::into_inner);
+        if jobs.len() <= task.job.index() {
+            jobs.resize_with(task.job.index() + 1, JobStakes::default);
+        }
+        jobs[task.job.index()].set(task.position as usize, stake);
     }
 }
 
@@ -125,12 +152,9 @@ impl Stakes for SharedStakes {
     }
 
     fn of(&self, task: TaskId) -> Stake {
-        self.tasks
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&task)
-            .copied()
-            .unwrap_or_default()
+        let jobs = self.jobs.read().unwrap_or_else(PoisonError::into_inner);
+        let job = jobs.get(task.job.index());
+        job.and_then(|job| *job.by_position.get(task.position as usize)?).unwrap_or_default()
     }
 
     fn review_every_ms(&self) -> u64 {

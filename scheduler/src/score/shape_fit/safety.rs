@@ -34,7 +34,7 @@
 use std::ops::Range;
 
 use super::{Machine, Quote};
-use crate::state::services::Used;
+use crate::state::services::{HISTORY_HOURS, HISTORY_WINDOWS, Used};
 
 pub(crate) const RECENT_WEIGHT: f64 = 0.9;
 pub(crate) const WIDE_DEPTH: f32 = 2.5;
@@ -123,6 +123,12 @@ pub(crate) struct Load {
 /// Sums and maxima over the hours run in so many lanes, so that they compile to vector instructions.
 const LANE_COUNT: usize = 8;
 
+/// So many periods are checked for overload together. Most blocks have none, and then need no sum.
+const BLOCK_LENGTH: usize = 3 * LANE_COUNT;
+const _: () = assert!(
+    HISTORY_HOURS.is_multiple_of(BLOCK_LENGTH) && HISTORY_WINDOWS.is_multiple_of(BLOCK_LENGTH)
+);
+
 #[inline(always)]
 fn larger(a: f32, b: f32) -> f32 {
     if a > b { a } else { b }
@@ -175,21 +181,36 @@ impl Load {
         peaks.into_iter().fold(0.0, larger)
     }
 
-    /// Returns the cost of the CPU that this task adds to a machine.
-    pub(crate) fn cpu_cost_on(&self, machine: &Self, capacity: f32) -> f32 {
-        let per_unit = 1.0 / capacity;
-        let mut growth = [0.0; LANE_COUNT];
+    /// Returns the sum of the CPU over all periods.
+    pub(crate) fn cpu_volume(&self) -> f32 {
         let mut volume = [0.0; LANE_COUNT];
-        let chunks = self.milli_cpu.as_chunks::<LANE_COUNT>().0.iter();
-        for (own, others) in chunks.zip(machine.milli_cpu.as_chunks::<LANE_COUNT>().0) {
-            for lane in 0..LANE_COUNT {
-                growth[lane] += overload((others[lane] + own[lane]) * per_unit)
-                    - overload(others[lane] * per_unit);
-                volume[lane] += own[lane];
+        for periods in self.milli_cpu.as_chunks::<LANE_COUNT>().0 {
+            for (sum, &used) in volume.iter_mut().zip(periods) {
+                *sum += used;
             }
         }
-        OVERLOAD * growth.iter().sum::<f32>()
-            / larger(volume.iter().sum::<f32>() * per_unit, f32::EPSILON)
+        volume.iter().sum()
+    }
+
+    /// Returns the cost of the CPU that this task adds to a machine. `volume` is the task's [`Load::cpu_volume`].
+    pub(crate) fn cpu_cost_on(&self, volume: f32, machine: &Self, capacity: f32) -> f32 {
+        let per_unit = 1.0 / capacity;
+        let mut growth = [0.0; LANE_COUNT];
+        let blocks = self.milli_cpu.as_chunks::<BLOCK_LENGTH>().0.iter();
+        for (own, others) in blocks.zip(machine.milli_cpu.as_chunks::<BLOCK_LENGTH>().0) {
+            let shares = own.iter().zip(others).map(|(own, others)| (others + own) * per_unit);
+            if !shares.fold(false, |is_overloaded, share| is_overloaded | (share > 1.0)) {
+                continue;
+            }
+            let chunks = own.as_chunks::<LANE_COUNT>().0.iter();
+            for (own, others) in chunks.zip(others.as_chunks::<LANE_COUNT>().0) {
+                for lane in 0..LANE_COUNT {
+                    growth[lane] += overload((others[lane] + own[lane]) * per_unit)
+                        - overload(others[lane] * per_unit);
+                }
+            }
+        }
+        OVERLOAD * growth.iter().sum::<f32>() / larger(volume * per_unit, f32::EPSILON)
     }
 
     /// Returns the cost of the memory that this task adds to a machine.
