@@ -49,7 +49,7 @@ demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a r
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
 
 .PHONY: benchmark
-benchmark: setup ## compare five policies by machines, harm and delay, on small workloads: out/benchmark/index.html
+benchmark: setup ## compare six policies by machines, harm and delay, on small workloads: out/benchmark/index.html
 	$(BUILD)
 	@$(EXPERIMENTS) benchmark --suite v3 --quick --brief --out out/benchmark
 

@@ -18,13 +18,18 @@ max-cpu-unserved: 0.1%
 max-memory-shortage: 0.1%
 seeds: 5
 tuning-seeds: 3
-policies: [shape-fit-2, borg-hybrid, kube-1.34, kube-1.34-most-allocated, random-fit]
+policies: [least-loss, shape-fit-2, borg-hybrid, kube-1.34, kube-1.34-most-allocated, random-fit]
 variants:
   capacity:
+    - least-loss+optimizer
+    - least-loss --migrate 30s
     - shape-fit-2+optimizer
     - shape-fit-2 --migrate 30s
     - shape-fit-2 --migrate restart
   priorities:
+    - least-loss+optimizer
+    - least-loss --migrate 30s
+    - least-loss --migrate restart
     - shape-fit-2 --preemption kubernetes
     - borg-hybrid --preemption kubernetes
     - shape-fit-2+optimizer

@@ -77,7 +77,7 @@ def test_the_commands_of_the_readme_run(shell, tmp_path):
         lines.remove("borgcfg dev down")  # Leaving the block runs it.
         said = {it: shell(it, cell.environment) for it in lines}
     first_result = said["make benchmark"].splitlines()
-    assert len(first_result) <= 16 and first_result[-1].endswith("out/benchmark/index.html")
+    assert len(first_result) <= 17 and first_result[-1].endswith("out/benchmark/index.html")
     assert "Why mine.py:balanced is behind" in said["experiments why out/mine"]
     assert "hello from hello/0" in said["borgcfg logs hello/0"]
     assert "shape-fit" in (tmp_path / "out/benchmark/trade-off.svg").read_text()

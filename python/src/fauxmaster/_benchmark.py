@@ -21,6 +21,7 @@ from ._why import Case, Explanation
 
 RIVALS = ("shape-fit", "borg-hybrid", "best-fit", "kube-default")
 RIVALS_IN_VERSION_2 = ("shape-fit-2", "borg-hybrid", "kube-1.34", "kube-1.34-most-allocated", "random-fit")
+RIVALS_IN_VERSION_3 = ("least-loss", *RIVALS_IN_VERSION_2)
 
 
 @dataclass(frozen=True, repr=False)
@@ -124,7 +125,7 @@ def benchmark(
     >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
 
     `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
-    `suite="v3"` adds priorities and preemption.
+    `suite="v3"` adds priorities and preemption, and the rival `least-loss`.
     A built-in rival may have options, as in `"best-fit --migrate 30s"`.
     The benchmark is a `study` in `out`, so a second call repeats only the runs of a changed function.
     The other parameters are the options of `experiments benchmark`, such as `suite` and `with_inputs`.
@@ -134,7 +135,7 @@ def benchmark(
         if isinstance(value, str):
             raise TypeError(f"{name} is a list, such as [{value!r}]")
     if against is RIVALS and options.get("suite") in ("v2", "v3"):
-        against = RIVALS_IN_VERSION_2
+        against = RIVALS_IN_VERSION_2 if options["suite"] == "v2" else RIVALS_IN_VERSION_3
     functions: dict[str, Policy] = {}
     names = list(dict.fromkeys(_plain([policy, *against], functions)))
     host = Host.of(list(functions.values()), with_inputs=bool(options.get("with_inputs")))
