@@ -251,8 +251,21 @@ impl Mirror {
             possible.is_empty().then_some(Fruitless { index: origin.index, task_count, at: now });
         let proposal =
             |part: &[_]| Proposal { index: origin.index, patience_ms, assignments: part.to_vec() };
-        let proposals: Vec<_> =
-            possible.chunks(Proposal::ASSIGNMENT_COUNT_MAX).map(proposal).collect();
+        let is_gang = |job: u64| self.state.job_of(job).is_some_and(|job| job.spec.run.gang);
+        let mut proposals: Vec<Proposal> = Vec::new();
+        // The master refuses a gang that comes in two proposals.
+        for unit in possible.chunk_by(|(one, _), (other, _)| {
+            one.task.job == other.task.job && is_gang(one.task.job)
+        }) {
+            match proposals.last_mut() {
+                Some(last)
+                    if last.assignments.len() + unit.len() <= Proposal::ASSIGNMENT_COUNT_MAX =>
+                {
+                    last.assignments.extend_from_slice(unit);
+                }
+                _ => proposals.push(proposal(unit)),
+            }
+        }
         self.awaited = proposals.last().map(|last| (Op::Propose(last.clone()), now));
         proposals
     }

@@ -127,13 +127,31 @@ fn search(
         let searched = Searched { moment: moment.clone(), before, after };
         log.searches.lock().unwrap_or_else(PoisonError::into_inner).push(searched);
     }
-    after.is_below(to_beat).then(|| carry_out(&plan, start.draft().clone()))?
+
+    // A moment does not describe the rules between waiting jobs, such as a fixed port that two of them want.
+    // A group that breaks one goes on waiting, and the rest of the plan may still be worth its victims.
+    while plan.total().is_below(to_beat) {
+        match carry_out(&plan, start.draft().clone()) {
+            Ok(better) => return Some(better),
+            Err(BrokenRule { group }) if moment.groups[group].is_started_by_policy => break,
+            Err(BrokenRule { group }) => {
+                plan.remove(group);
+                plan.spare_all();
+            }
+        }
+    }
+    None
 }
 
-/// Checks a plan against all hard rules, and gives each task the victims that it needs. `None` if a rule is broken.
+struct BrokenRule {
+    /// The first group whose place a hard rule forbids.
+    group: usize,
+}
+
+/// Checks a plan against all hard rules, and gives each task the victims that it needs.
 ///
 /// The lowest priorities go first, because higher ones could take the only room that they may use.
-fn carry_out(plan: &Plan<'_>, mut draft: Draft<'_>) -> Option<Better> {
+fn carry_out(plan: &Plan<'_>, mut draft: Draft<'_>) -> Result<Better, BrokenRule> {
     let moment = plan.moment;
     let mut groups: Vec<usize> = (0..moment.groups.len()).collect();
     groups.sort_by_key(|&group| moment.groups[group].priority);
@@ -156,7 +174,7 @@ fn carry_out(plan: &Plan<'_>, mut draft: Draft<'_>) -> Option<Better> {
             if !draft.obeys_rules(waiter.task, at.row)
                 || !draft.spare(waiter.task, at.row, &mut victims)
             {
-                return None;
+                return Err(BrokenRule { group });
             }
 
             let is_hit = |&victim: &usize| {
@@ -175,5 +193,5 @@ fn carry_out(plan: &Plan<'_>, mut draft: Draft<'_>) -> Option<Better> {
         .map(|share| share.task);
     let rest_of_gangs =
         members.filter(|&task| draft.snapshot().placement(task).is_some()).collect();
-    Some(Better { assignments, rest_of_gangs })
+    Ok(Better { assignments, rest_of_gangs })
 }
