@@ -2,12 +2,12 @@
 //!
 //! The notes change no decision, and are not replicated.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{Proposal, State, Target, Timestamp};
-use cell::{MachineId, TaskId};
+use cell::{JobId, MachineId, TaskId};
 use scheduler::internal::{Alternatives, Patience, Way, of_proposal};
 use scheduler::{Occupancy, Snapshot};
 
@@ -87,10 +87,57 @@ pub struct PreemptionNote {
     pub(crate) decision: Arc<Decision>,
 }
 
+/// The part of a proposal that concerns one machine, or the machines that its gangs tie together.
 #[derive(Default)]
-struct ProposedOnMachine {
+struct ProposedPart {
+    rows: Vec<usize>,
+    /// The gangs that start or are evicted there.
+    gangs: BTreeSet<JobId>,
     tasks: Vec<TaskId>,
     victims: Vec<TaskId>,
+}
+
+impl ProposedPart {
+    fn absorb(&mut self, other: Self) {
+        // The first task names the decision, so it has to be one that evicts.
+        let is_first = self.victims.is_empty() && !other.victims.is_empty();
+        let position = if is_first { 0 } else { self.tasks.len() };
+        self.tasks.splice(position..position, other.tasks);
+        self.rows.extend(other.rows);
+        self.gangs.extend(other.gangs);
+        self.victims.extend(other.victims);
+    }
+}
+
+/// Divides a proposal into the parts whose losses are independent of each other.
+fn parts_of(state: &State, snapshot: &Snapshot<'_>, proposal: &Proposal) -> Vec<ProposedPart> {
+    let gang_of = |task: &TaskId| state.job_at(task.job).spec.run.gang.then_some(task.job);
+    let mut by_row: BTreeMap<usize, ProposedPart> = BTreeMap::new();
+    for (assignment, _) in &proposal.assignments {
+        if let (Target::Machine(machine), Some(task)) =
+            (assignment.on, state.task_id(assignment.task))
+            && machine.index() < snapshot.machine_count()
+        {
+            let named = assignment.victims.iter().filter_map(|&(victim, _)| state.task_id(victim));
+            let victims: Vec<TaskId> =
+                named.filter(|&victim| snapshot.placement(victim).is_some()).collect();
+            let gangs = victims.iter().chain([&task]).filter_map(gang_of).collect();
+            let part =
+                ProposedPart { rows: vec![machine.index()], gangs, tasks: vec![task], victims };
+            by_row.entry(machine.index()).or_default().absorb(part);
+        }
+    }
+
+    let mut parts: Vec<ProposedPart> = Vec::new();
+    for on_machine in by_row.into_values() {
+        let mut joined = ProposedPart::default();
+        for earlier in parts.extract_if(.., |part| !part.gangs.is_disjoint(&on_machine.gangs)) {
+            joined.absorb(earlier);
+        }
+        joined.absorb(on_machine);
+        parts.push(joined);
+    }
+    parts
 }
 
 #[derive(Debug, Default)]
@@ -101,7 +148,7 @@ pub(crate) struct Preemptions {
 }
 
 impl Preemptions {
-    /// Notes the evictions that the optimizer proposes. All tasks that it starts on one machine count as one decision.
+    /// Notes the evictions that the optimizer proposes. Each part of the proposal counts as one decision.
     pub(crate) fn add_proposal(
         &mut self,
         state: &State,
@@ -119,30 +166,10 @@ impl Preemptions {
 
         let occupancy = with_stakes(Occupancy::clone(occupancy.get(state)), state, now, &policy);
         let snapshot = Snapshot::resume(state.cell(), occupancy);
-        let mut by_row: BTreeMap<usize, ProposedOnMachine> = BTreeMap::new();
-        for (assignment, _) in &proposal.assignments {
-            if let (Target::Machine(machine), Some(task)) =
-                (assignment.on, state.task_id(assignment.task))
-            {
-                let victims =
-                    assignment.victims.iter().filter_map(|&(victim, _)| state.task_id(victim));
-                let proposed = by_row.entry(machine.index()).or_default();
-                // The first task names the decision, so it has to be one that evicts.
-                let position = if assignment.victims.is_empty() { proposed.tasks.len() } else { 0 };
-                proposed.tasks.insert(position, task);
-                proposed
-                    .victims
-                    .extend(victims.filter(|&victim| snapshot.placement(victim).is_some()));
-            }
-        }
-        for (&row, ProposedOnMachine { tasks, victims }) in by_row.range(..snapshot.machine_count())
-        {
+        for ProposedPart { rows, tasks, victims, .. } in parts_of(state, &snapshot, proposal) {
             if !victims.is_empty() {
-                self.add(
-                    state,
-                    &Origin::of(state, 0),
-                    &of_proposal(&snapshot, tasks, row, victims.clone()),
-                );
+                let alternatives = of_proposal(&snapshot, &tasks, &rows, victims);
+                self.add(state, &Origin::of(state, 0), &alternatives);
             }
         }
     }

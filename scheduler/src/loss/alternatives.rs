@@ -25,17 +25,17 @@ pub(crate) fn way(
     Way { is_move: false, tasks, machines, loss }
 }
 
-/// Describes a decision of another scheduler, which evicts some tasks from a row in order to start others there.
+/// Describes a decision of another scheduler, which evicts some tasks from some rows in order to start others there.
 #[must_use]
 pub fn of_proposal(
     snapshot: &Snapshot<'_>,
     tasks: &[TaskId],
-    row: usize,
+    rows: &[usize],
     victims: Vec<TaskId>,
 ) -> Alternatives {
     let objective = Objective::new(snapshot, true);
     let loss = Prices::new(&objective, snapshot, &[]).bill(&victims, &|_| true).loss;
-    describe(&objective, snapshot, tasks, vec![way(snapshot, [row].into_iter(), victims, loss)])
+    describe(&objective, snapshot, tasks, vec![way(snapshot, rows.iter().copied(), victims, loss)])
 }
 
 fn describe(

@@ -208,22 +208,22 @@ fn the_optimizer_evicts_a_gang_for_tasks_that_are_worth_it_only_together() {
     local.run_ms(5000);
     assert_eq!([local.count("new", "running"), local.count("old", "running")], [8, 0]);
 
-    // Four tasks on one machine have waited for 22 s.
+    // The gang ties both machines together, so all eight waits of 22 s count.
     let said = why(&local, "old/0");
     assert!(said.contains("it was preempted for new/"), "{said}");
-    assert!((loss(&said, "wait") - 1.99 * 82.0 / 60.0).abs() < 0.02, "{said}");
+    assert!((loss(&said, "wait") - 2.0 * 1.99 * 82.0 / 60.0).abs() < 0.04, "{said}");
     assert!((loss(&said, "evict old/") - 1.75 * 182.0 / 60.0).abs() < 0.07, "{said}");
 }
 
 /// Returns what `optimizer serve` would propose now.
-fn optimized(local: &Local) -> Option<Proposal> {
+fn optimized(local: &Local) -> Vec<Proposal> {
     let mut mirror = Mirror::new(local.state().clone());
-    let batch = mirror.batch(local.now())?;
+    let Some(batch) = mirror.batch(local.now()) else { return Vec::new() };
     let gangs = batch.gangs();
     let plan = batch.plan(|start, tasks, options| {
         online::plan_with_gangs(start, tasks, &gangs, options, Budget::Steps(100), None)
     });
-    mirror.propose(local.now(), plan, 2000).pop()
+    mirror.propose(local.now(), plan, 2000)
 }
 
 /// Returns a cell in which two gangs and two single tasks have waited for 21 s for the room of the gang `old`.
@@ -243,7 +243,7 @@ fn cell_with_waiting_gangs(policy: &str, run: &Value) -> Local {
 #[test]
 fn the_optimizer_starts_gangs_and_tasks_that_are_worth_an_eviction_only_together() {
     let mut local = cell_with_waiting_gangs("least-loss", &json!({ "gang": true }));
-    let proposal = optimized(&local).expect("eight tasks outweigh `old` after 18 s");
+    let proposal = optimized(&local).pop().expect("eight tasks outweigh `old` after 18 s");
 
     // A gang starts as a whole or not at all.
     let first = local.job("first").uid;
@@ -257,6 +257,40 @@ fn the_optimizer_starts_gangs_and_tasks_that_are_worth_an_eviction_only_together
     local.run_ms(5000);
     let running = ["first", "second", "single", "old"].map(|job| local.count(job, "running"));
     assert_eq!(running, [3, 3, 2, 0]);
+    let said = why(&local, "old/0");
+    assert!(loss(&said, "evict old/") < loss(&said, "wait"), "{said}");
+}
+
+#[test]
+fn two_jobs_that_want_one_port_do_not_stop_the_search_for_others() {
+    let mut local = cell(1, "least-loss", 6);
+    submit(&mut local, "old", 0, json!({}), 10);
+    let limit = json!({ "cpu": 1, "ram": 1 });
+    for name in ["web-1", "web-2"] {
+        let container = json!({ "ports": { "web": 23990 } });
+        submit(&mut local, name, 99, json!({ "limit": limit, "container": container }), 1);
+    }
+    submit(&mut local, "single", 99, json!({ "count": 2, "limit": limit }), 1);
+    assert_eq!(local.count("old", "running"), 1);
+
+    let proposal = optimized(&local).pop().expect("three tasks outweigh `old`");
+    assert_eq!(local.ask(Op::Propose(proposal)), Ok(Done::Some { done: 3, rejected: 0 }));
+}
+
+#[test]
+fn a_long_plan_is_divided_between_gangs() {
+    let mut local = cell(1, "least-loss", 6);
+    submit(&mut local, "old", 0, json!({}), 20);
+    let gang =
+        json!({ "count": 300, "limit": { "cpu": 0.005, "ram": 1 }, "run": { "gang": true } });
+    for name in ["first", "second"] {
+        submit(&mut local, name, 99, gang.clone(), 0);
+    }
+    local.run_ms(3000);
+
+    let sizes: Vec<usize> =
+        optimized(&local).iter().map(|proposal| proposal.assignments.len()).collect();
+    assert_eq!(sizes, [300, 300]);
 }
 
 #[test]
@@ -270,14 +304,14 @@ fn the_optimizer_leaves_other_gangs_to_the_master() {
     assert_eq!(gang_count(&cell_with_waiting_gangs("least-loss", &elastic)), 0);
 
     let mut local = cell_with_waiting_gangs("least-loss", &plain);
-    let proposal = optimized(&local).unwrap();
+    let proposal = optimized(&local).remove(0);
     submit(&mut local, "new", 99, json!({ "count": 2, "run": plain }), 0);
     assert_eq!(gang_count(&local), 2, "the master's queue tries a new gang first");
 
     let mut queue = local.state().queue_settings().clone();
     queue.discipline = Some("easy".to_owned());
     local.ask(Op::ConfigureQueue(queue)).unwrap();
-    assert_eq!(optimized(&local), None);
+    assert_eq!(optimized(&local), []);
     assert_eq!(local.ask(Op::Propose(proposal)), Ok(Done::Some { done: 0, rejected: 8 }));
 }
 
