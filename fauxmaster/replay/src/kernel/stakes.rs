@@ -1,5 +1,6 @@
 //! What each task stands to lose, as the scheduler sees it.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -26,28 +27,8 @@ pub(super) struct SharedStakes {
     has_master_rules: bool,
     now_ms: AtomicU64,
     victim_moves_left: AtomicUsize,
-    /// By the index of the job.
-    jobs: RwLock<Vec<JobStakes>>,
-}
-
-/// The stakes of those tasks of a job that wait or run. Without such a task, it holds no memory.
-#[derive(Debug, Default)]
-struct JobStakes {
-    by_position: Vec<Option<Stake>>,
-    count: usize,
-}
-
-impl JobStakes {
-    fn set(&mut self, position: usize, stake: Option<Stake>) {
-        if self.by_position.len() <= position {
-            self.by_position.resize(position + 1, None);
-        }
-        let before = std::mem::replace(&mut self.by_position[position], stake);
-        self.count = self.count + usize::from(stake.is_some()) - usize::from(before.is_some());
-        if self.count == 0 {
-            self.by_position = Vec::new();
-        }
-    }
+    /// The tasks that wait or run, by the index of their job and then by their position.
+    tasks: RwLock<Vec<BTreeMap<u32, Stake>>>,
 }
 
 impl SharedStakes {
@@ -103,19 +84,23 @@ impl SharedStakes {
             }),
             gang_min: gang.map_or(0, |gang| gang.min.unwrap_or(u32::MAX)),
         };
-        self.set(id, Some(stake));
+
+        let mut jobs = self.tasks.write().unwrap_or_else(PoisonError::into_inner);
+        if jobs.len() <= id.job.index() {
+            jobs.resize_with(id.job.index() + 1, BTreeMap::new);
+        }
+        jobs[id.job.index()].insert(id.position, stake);
     }
 
     pub(super) fn hide(&self, task: TaskId) {
-        self.set(task, None);
-    }
-
-    fn set(&self, task: TaskId, stake: Option<Stake>) {
-        let mut jobs = self.jobs.write().unwrap_or_else(PoisonError::into_inner);
-        if jobs.len() <= task.job.index() {
-            jobs.resize_with(task.job.index() + 1, JobStakes::default);
+        let mut jobs = self.tasks.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(of_job) = jobs.get_mut(task.job.index()) {
+            of_job.remove(&task.position);
+            if of_job.is_empty() {
+                // An emptied map would keep its last node for the rest of the replay.
+                *of_job = BTreeMap::new();
+            }
         }
-        jobs[task.job.index()].set(task.position as usize, stake);
     }
 }
 
@@ -152,9 +137,9 @@ impl Stakes for SharedStakes {
     }
 
     fn of(&self, task: TaskId) -> Stake {
-        let jobs = self.jobs.read().unwrap_or_else(PoisonError::into_inner);
+        let jobs = self.tasks.read().unwrap_or_else(PoisonError::into_inner);
         let job = jobs.get(task.job.index());
-        job.and_then(|job| *job.by_position.get(task.position as usize)?).unwrap_or_default()
+        job.and_then(|job| job.get(&task.position)).copied().unwrap_or_default()
     }
 
     fn review_every_ms(&self) -> u64 {
