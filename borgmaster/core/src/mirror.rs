@@ -294,6 +294,7 @@ fn waiting_gangs(state: &State, now: Timestamp) -> Vec<Vec<TaskId>> {
         .filter(|tasks| tasks.clone().all(|task| state.has_task(task) && has_waited(&task)))
         .map(Iterator::collect)
         .collect();
+    // The policy is looked up last, because that builds the list of all policies.
     if gangs.is_empty() || policy_of(state).abilities().weighs_losses { gangs } else { Vec::new() }
 }
 
