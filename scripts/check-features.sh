@@ -14,7 +14,7 @@ for package in cell scheduler traces replay fauxmaster experiments fauxmaster-py
     own=$(features --package "$package" --edges no-dev "${pruned[@]}")
     different=$(comm -23 <(echo "$own") <(echo "$all"))
     [[ -n $different ]] || continue
-    echo "\`$package\` alone lacks some of these features; add them to cell/features/Cargo.toml:" >&2
+    echo "\`$package\` alone lacks some of these features; add them to dev/workspace-hack/Cargo.toml:" >&2
     grep -F "$(cut -d ' ' -f 1,2 <<<"$different")" <<<"$all" >&2
     exit 1
 done
@@ -29,9 +29,9 @@ if comm -23 <(echo "$quick") <(features "${full_build[@]}") | grep -v '^borgmast
     echo "these packages have other features in the full build of scripts/builds.sh, and would be compiled twice" >&2
     exit 1
 fi
-# The template's sources are tested through cases/template. Its own manifest and lock file have to resolve, too.
+# The template's sources are tested through dev/own-policy. Its own manifest and lock file have to resolve, too.
 dependencies() { cargo tree --locked --prefix none --depth 1 "$@" | tail -n +2; }
 diff <(dependencies --package own-policy) <(dependencies --manifest-path examples/own-policy/Cargo.toml) || {
-    echo "cases/template and examples/own-policy differ in their dependencies" >&2
+    echo "dev/own-policy and examples/own-policy differ in their dependencies" >&2
     exit 1
 }

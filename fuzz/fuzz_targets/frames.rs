@@ -2,7 +2,7 @@
 //! and finds as many frames as a reader that has all bytes at once. The first byte is the size of the reads.
 #![no_main]
 
-#[path = "../../proto/transport/src/frames.rs"]
+#[path = "../../proto/callers/src/frames.rs"]
 mod frames;
 
 use frames::{FRAME_COUNT_MAX, Frames};

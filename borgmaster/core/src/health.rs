@@ -17,7 +17,7 @@ const EVERY_MS: u64 = 500;
 /// Maximum number of tasks evicted in one round, whatever the rate allows.
 const EVICTION_COUNT_MAX: usize = 2_000;
 
-/// Number of machines that a new leader connects to in about a second, by `scripts/measure-reconnect.sh`.
+/// Number of machines that a new leader connects to in about a second, by `scripts/measure/reconnect.sh`.
 const CONNECTED_PER_SECOND: u64 = 1_000;
 
 /// Steady time at which this leader last heard each machine.

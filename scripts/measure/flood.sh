@@ -2,7 +2,7 @@
 # Measures how long ben's submissions take while ann keeps 10,000 calls open. Each row has a new cell of one replica
 # that needs proof, in a network of its own. Ben submits a job every 10 ms, for 20 seconds.
 #
-# usage: scripts/measure-flood.sh
+# usage: scripts/measure/flood.sh
 #
 # Needs root, the programs that `make cell` builds, and `cargo build --release -p loadgen`.
 set -euo pipefail

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures what identities cost in a local cell, beside a version without them. It runs in a network of its own.
 #
-# usage: scripts/measure-identities.sh OLD
+# usage: scripts/measure/identities.sh OLD
 #
 # OLD is the folder with the programs that `make cell` builds at commit 2d38698, with the `#[global_allocator]` of
 # today's borgmaster added. Needs root, the same programs of this version,

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints how many milliseconds the slowest of some small writes to the temporary folder took.
 
-usage: scripts/longest-sync.py SECONDS
+usage: scripts/measure/longest-sync.py SECONDS
 
 A master answers no change before its disk does, so this tells a slow disk from a slow master.
 """

@@ -2,7 +2,7 @@
 # Measures the time from the start of `borgcfg revoke` until the machine's link has ended, ten times. The cell has the
 # usual settings: a poll every 2 seconds. It runs in a network of its own.
 #
-# usage: scripts/measure-revocation.sh
+# usage: scripts/measure/revocation.sh
 #
 # Needs root, and the programs that `make cell` builds.
 set -euo pipefail

@@ -2,7 +2,7 @@
 # Measures services in a local cell of its own: the proxy beside HAProxy, DNS beside unbound, how soon all proxies use
 # a ready task, and an update under load. All traffic stays on loopback.
 #
-# usage: scripts/measure-services.sh
+# usage: scripts/measure/services.sh
 #
 # Needs root, the programs that `make cell` builds, and Debian's nginx-light, haproxy, wrk, unbound and dnsperf.
 set -euo pipefail

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares the work per CPU second of two builds of the master, which take turns. It runs in a network of its own.
 #
-# usage: scripts/measure-master.sh NEW OLD
+# usage: scripts/measure/master.sh NEW OLD
 #
 # NEW and OLD are folders with a release build of `borgmaster`. NEW also has `borgcfg` and `loadgen`, which drive both.
 # Needs root. The three lines of the result are submissions, placements until the tasks run, and whole lives of tasks.

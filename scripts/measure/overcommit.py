@@ -64,7 +64,7 @@ def run(*command: object, text: str = "") -> str:
     environment = {**os.environ, "BORGCFG_CELL": f"127.0.0.1:{PORT}", "USER": "root"}
     result = subprocess.run(words, input=text, env=environment, capture_output=True, text=True, check=False)
     if result.returncode:
-        sys.exit(f"measure-overcommit: {' '.join(words)} failed: {result.stderr}")
+        sys.exit(f"overcommit: {' '.join(words)} failed: {result.stderr}")
     return result.stdout
 
 

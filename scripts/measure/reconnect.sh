@@ -2,11 +2,11 @@
 # Measures the time from kill -9 of the leader until the next one has heard 10,000 fake machines, each over a TLS
 # connection of its own. It runs in a network of its own.
 #
-# usage: scripts/measure-reconnect.sh
+# usage: scripts/measure/reconnect.sh
 #
 # Needs root, the programs that `make cell` builds, and `cargo build --release -p loadgen`.
 set -euo pipefail
-source "$(dirname "$0")/three-replicas.sh"
+source "$(dirname "$0")/../three-replicas.sh"
 # To addresses of loopback or of an interface, a master would connect by a socket in the file system, without TLS.
 ip route add local 10.1.0.0/16 dev lo
 ulimit -n hard
