@@ -6,7 +6,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::{fs, io};
 
-const SOURCES: [&str; 5] = ["src", "data", "../cell/src", "../cell/jobfile/src", "../Cargo.lock"];
+const SOURCES: [&str; 6] =
+    ["src", "model/src", "data", "../cell/src", "../cell/jobfile/src", "../Cargo.lock"];
 
 fn main() -> io::Result<()> {
     let mut hasher = DefaultHasher::new();

@@ -6,10 +6,10 @@ mod table;
 use std::ops::Range;
 
 use cell::{Attributes, Cell, Machine, MachineId, TaskState};
+use traces_model::doctor::{Doctor, Examiner};
+use traces_model::error::TraceError;
+use traces_model::history::{History, What};
 
-use crate::doctor::{Doctor, Examiner};
-use crate::error::TraceError;
-use crate::history::{History, What};
 use crate::input::{self, InputFile, InputHash};
 use crate::jobs::gigabytes::{self, Request};
 use crate::jobs::machines;

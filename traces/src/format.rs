@@ -6,19 +6,19 @@ use std::path::{Path, PathBuf};
 
 use cell::{Cell, Machine};
 use serde::{Deserialize, Serialize};
+use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::error::TraceError;
+use traces_model::history::{History, HistoryOptions, Outside};
 
+use crate::Workload;
 use crate::cache::Cache;
-use crate::doctor::Examiner;
-use crate::error::TraceError;
 use crate::formats::ALL;
-use crate::history::{History, HistoryOptions, Outside};
 use crate::input::{self, InputFile, InputHash, listed};
 use crate::jobs::fields::{FIELDS, SCHEMA};
 use crate::jobs::read::table_files;
 use crate::mapped::{Opening, is_known};
 use crate::records::{Layout, Records, plain};
 use crate::source::Source;
-use crate::{ReadOptions, Workload};
 
 /// What reading a trace needs, and what it finds out on the way.
 pub(crate) struct Reader<'a> {

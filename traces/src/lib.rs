@@ -30,21 +30,16 @@
 
 mod alibaba_2017;
 mod bare_rows;
-mod batch_log;
 mod cache;
 pub mod catalogue;
 mod cell_folder;
-mod doctor;
-mod error;
 pub mod export;
-mod finding;
 mod format;
 mod formats;
 mod generated;
 mod google_2011;
 mod google_2019;
 mod gres;
-pub mod history;
 mod input;
 mod jobs;
 pub mod manifests;
@@ -54,11 +49,9 @@ mod openb;
 mod other_traces;
 mod part;
 mod reading;
-pub mod recorded;
 mod records;
 mod remarks;
 mod rules;
-pub mod sample;
 mod scaled;
 pub mod series;
 mod services;
@@ -66,14 +59,12 @@ mod slurm_conf;
 mod source;
 pub mod speeds;
 mod streamed;
-mod submissions;
 mod swf;
 mod table;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
 mod tests;
-mod timeline;
 mod usage;
 mod workload_file;
 
@@ -83,29 +74,65 @@ use std::path::Path;
 use cell::{Cell, JobId, JobKind};
 use serde::{Deserialize, Serialize};
 
-pub use doctor::{Doctor, Example, FileRows, Finding};
-pub use error::TraceError;
-pub use finding::{Concerns, FindingKind};
 pub use format::{Format, recognise};
 pub use google_2011::Spool;
 use reading::MachineForm;
 pub use reading::Reading;
+pub use traces_model::doctor::{Doctor, Example, FileRows, Finding, ReadOptions};
+pub use traces_model::error::TraceError;
+pub use traces_model::finding::{Concerns, FindingKind};
 
 use cache::{Cache, ParsedCell, ParsedHistory};
-use doctor::Examiner;
 use format::{Parents, Reader};
 use google_2011::Tables;
 use history::{History, HistoryOptions};
 use input::{InputFile, InputHash};
 use source::Source;
+use traces_model::doctor::Examiner;
+
+pub mod history {
+    //! Events that reached a cell from outside over time, apart from where its tasks were placed.
+    //!
+    //! A recording mixes two kinds of events. Some came from outside: users submitted and killed jobs,
+    //! machines broke. Others followed from where the scheduler had put the tasks. A [`History`] keeps
+    //! the first kind, and instead of the second what each task does when it runs: its [`Act`]s. Another
+    //! scheduler can therefore be given the same work.
+    //!
+    //! Times are in microseconds on the trace's own clock.
+
+    pub use traces_model::history::{
+        Act, ActEnd, Arrival, BatchLog, Decision, DecisionKind, Family, History, HistoryOptions,
+        JobTerms, Life, Outside, Start, TaskNumber, What,
+    };
+}
+
+pub mod recorded {
+    //! The state of a cell as its trace records it, from one event to the next.
+
+    pub use traces_model::recorded::Recorded;
+}
+
+pub mod sample {
+    //! The state of a cell at one moment of a trace or of a replay, in a few figures.
+
+    pub use traces_model::sample::{
+        ByBand, EventCounts, MachinesUp, NotUp, OverCapacity, Pair, ProjectUnits, Sample, Spread,
+    };
+    pub use traces_model::scale::Share;
+}
 
 pub mod events {
     //! Rows of Google's trace of 2011 as typed events; see [`follow`](crate::follow).
 
-    pub use crate::google_2011::{
-        Amounts, BEGIN_US, Event, Happened, Kinship, MachineEvent, MachineEventKind, TableWriter,
-        TaskEvent, TaskEventKind, TaskKey, TimeUs, Usage, machine_events, priority,
+    pub use crate::google_2011::TableWriter;
+    pub use traces_model::events::{
+        BEGIN_US, Event, Happened, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind,
+        machine_events,
     };
+    pub use traces_model::keys::{TaskKey, TimeUs};
+    pub use traces_model::kinship::Kinship;
+    pub use traces_model::scale::{Amounts, priority};
+    pub use traces_model::usage::Usage;
 }
 
 /// Name and one-line description of each format.
@@ -134,14 +161,6 @@ pub enum Workload {
     Running,
     /// All tasks.
     All,
-}
-
-/// Options for reading a trace.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReadOptions {
-    /// Skips wrong rows and entries, and reads a damaged file as far as possible; the doctor counts
-    /// both. Without this option, the first of them is an error.
-    pub lenient: bool,
 }
 
 /// A trace that was read.
@@ -494,10 +513,11 @@ fn whole_history(
         slurm_conf::tell_unused_nodes(&mut reader);
         // The workload of `--events` brings the settings that it was written with.
         history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
-        let (doctor, sha256) = (reader.examiner.finish(), reader.hash.finish());
+        history.doctor = reader.examiner.finish();
+        history.sha256 = reader.hash.finish();
         Ok(ParsedHistory {
             extra_columns: std::mem::take(&mut history.log.extra_columns),
-            history: History { doctor, sha256, ..history },
+            history,
             parents: reader.parents,
             bare_rows: reader.bare_rows,
         })
@@ -521,7 +541,8 @@ fn whole_history(
     if let (Parents::Followed(of_children), false) = (parents, of.follows_parents) {
         history.forget_parents(of_children);
     }
-    Ok(History { source: source.given.to_owned(), ..history })
+    source.given.clone_into(&mut history.source);
+    Ok(history)
 }
 
 /// What the defaults of a replay depend on.
@@ -649,8 +670,9 @@ fn history_of_part(
         return Err(Source::new(source).error("a Kubernetes cluster cannot be divided"));
     }
     part.check(source, &whole.cell.machines)?;
-    let drawn = part::draw_over_time(whole, part.machine_count, part.seed);
-    Ok(History { source: source.to_owned(), ..drawn })
+    let mut drawn = part::draw_over_time(whole, part.machine_count, part.seed);
+    source.clone_into(&mut drawn.source);
+    Ok(drawn)
 }
 
 /// Adds the jobs of a file in the schema of `cell:DIR` to the trace's cell, all of them pending,
@@ -714,19 +736,15 @@ fn finish(
 #[doc(hidden)]
 pub mod internal {
     pub use crate::bare_rows::bare_history;
-    pub use crate::batch_log::{JOB_IDS, original_job};
     pub use crate::cache::use_cache;
-    pub use crate::export::replay::RunEnd;
     pub use crate::export::replay::SavedExport;
     pub use crate::export::settings::ExportSettings;
     pub use crate::format::looks_like_trace;
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::input::scope::{Substitute, note_input, path as input_path, with_inputs};
-    pub use crate::jobs::extra_columns::{ExtraColumn, ExtraColumns, keep_extra_columns};
-    pub use crate::jobs::read::priority_of;
+    pub use crate::jobs::extra_columns::keep_extra_columns;
     pub use crate::manifests::offered::kept::{Kept, is_control_plane};
     pub use crate::manifests::offered::{OfferedNode, Offering};
-    pub use crate::manifests::recording::daemons::follow_copied_nodes;
     pub use crate::manifests::recording::fields::{RECORDED_KINDS, RecordedKind, Redaction};
     pub use crate::manifests::recording::lines::{LineType, RECORDING_VERSION};
     pub use crate::manifests::recording::mirror::{Mirror, MirroredPod, News};
@@ -739,8 +757,10 @@ pub mod internal {
     pub use crate::series::carbon::read_carbon;
     pub use crate::series::spot::read_spot_supply;
     pub use crate::streamed::{Followed, follow_until};
-    pub use crate::usage::curves::{UsagePeriod, UsageStep, usage_periods};
-    pub use crate::usage::job_peaks::JobPeaks;
     pub use crate::usage::size_with_usage;
     pub use crate::usage::table::read_usage;
+    pub use traces_model::events::RunEnd;
+    pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
+    pub use traces_model::keys::{JOB_IDS, original_job};
+    pub use traces_model::usage::curves::UsageStep;
 }

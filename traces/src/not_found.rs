@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use crate::TraceError;
+use traces_model::error::TraceError;
+
 use crate::source::Source;
 
 /// The name under which `experiments traces` lists a public trace.
@@ -60,6 +61,30 @@ pub(crate) fn without_format(source: &Source<'_>) -> TraceError {
             let problem = format!("cannot read: {error}{hint}");
             TraceError::Unreadable { file: source.name.to_owned(), problem }
         }
-        Ok(_) | Err(_) => TraceError::UnknownFormat { given: source.given.to_owned() },
+        Ok(_) | Err(_) => unknown_format(source),
+    }
+}
+
+/// Returns the error that lists all formats.
+pub(crate) fn unknown_format(source: &Source<'_>) -> TraceError {
+    TraceError::unknown_format(source.given, crate::formats::ALL.iter().map(|format| format.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use traces_model::doctor::ReadOptions;
+    use traces_model::error::TraceError;
+
+    use crate::{FORMATS, load};
+
+    #[test]
+    fn an_unknown_format_lists_the_known_ones() {
+        for source in ["azure:x", "google-2011-4h:x"] {
+            let error = load(source, ReadOptions::default()).unwrap_err();
+            assert_eq!(error, TraceError::UnknownFormat { given: source.to_owned() });
+            for (name, _) in FORMATS {
+                assert!(error.to_string().contains(&format!("`{name}`")), "{error}");
+            }
+        }
     }
 }

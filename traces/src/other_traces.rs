@@ -1,7 +1,8 @@
 //! Files that are not read but known, so that the error can name them: published traces that may be taken for `openb`,
 //! and the logs of other batch systems.
 
-use crate::error::TraceError;
+use traces_model::error::TraceError;
+
 use crate::input::InputFile;
 
 /// Columns that identify a table, and a description of the table and its trace.

@@ -1,7 +1,8 @@
 //! What is said about a table beside a trace.
 
-use crate::doctor::{Doctor, Examiner, Finding};
-use crate::history::History;
+use traces_model::doctor::{Doctor, Examiner, Finding};
+use traces_model::history::History;
+
 use crate::mapped::EXCLUDED_ROWS;
 
 /// The findings about a table of speeds or a series.

@@ -102,8 +102,10 @@ pub(crate) fn scatter(value: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use traces_model::doctor::ReadOptions;
+
     use super::*;
-    use crate::{ReadOptions, load};
+    use crate::load;
 
     #[test]
     fn copies_have_their_own_machines_and_perturbed_limits() {

@@ -8,10 +8,11 @@ mod clock;
 pub(crate) mod spot;
 
 use cell::cost::Series;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::History;
 
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
-use crate::history::History;
 use crate::input::{self, InputFile};
 use crate::mapped::units::Kind;
 use crate::mapped::{
@@ -168,19 +169,22 @@ fn value_columns(
         columns.iter().map(|&column| columns.len() == 1 || is_expected(&names[column])).collect();
     let mut has_row = false;
     let mut digests = vec![0; columns.len()];
-    table.for_each(&mut Examiner::new(crate::ReadOptions { lenient: true }), |records, _, _| {
-        has_row = true;
-        for (position, &column) in columns.iter().enumerate() {
-            let value = records.rows.get(column);
-            let text = value.text().unwrap_or_default();
-            let has_unit =
-                || text.starts_with(|c: char| c.is_ascii_digit()) && text.ends_with("Wh");
-            has_number[position] |= records.as_number(value).is_some() || has_unit();
-            digests[position] =
-                xxhash_rust::xxh3::xxh3_64_with_seed(text.as_bytes(), digests[position]);
-        }
-        Ok(())
-    })?;
+    table.for_each(
+        &mut Examiner::new(traces_model::doctor::ReadOptions { lenient: true }),
+        |records, _, _| {
+            has_row = true;
+            for (position, &column) in columns.iter().enumerate() {
+                let value = records.rows.get(column);
+                let text = value.text().unwrap_or_default();
+                let has_unit =
+                    || text.starts_with(|c: char| c.is_ascii_digit()) && text.ends_with("Wh");
+                has_number[position] |= records.as_number(value).is_some() || has_unit();
+                digests[position] =
+                    xxhash_rust::xxh3::xxh3_64_with_seed(text.as_bytes(), digests[position]);
+            }
+            Ok(())
+        },
+    )?;
     let numeric = (0..columns.len()).filter(|&position| has_number[position] || !has_row);
     Ok(numeric
         .map(|position| ValueColumn {

@@ -6,17 +6,16 @@
 use std::collections::BTreeSet;
 
 use cell::{Band, Capacity, Machine, Resources, UserId};
+use traces_model::error::TraceError;
+use traces_model::history::{ActEnd, Arrival, History};
+use traces_model::scale::priority_of;
+use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
+use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
+use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
 
-use crate::error::TraceError;
-use crate::events::Usage;
 use crate::format::{Parents, Reader};
-use crate::google_2011::USAGE_WINDOW_US;
-use crate::history::{ActEnd, Arrival, History};
 use crate::jobs::machines::{add_alike, of_cluster};
-use crate::jobs::read::priority_of;
 use crate::scaled::scatter;
-use crate::submissions::{Run, Submission, Submissions, job_of_alike};
-use crate::usage::curves::{Curves, TaskRange, UsageStep};
 
 pub(crate) const WINDOWS_PER_DAY: usize = 288;
 

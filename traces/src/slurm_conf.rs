@@ -15,11 +15,12 @@ use std::path::Path;
 
 use cell::Machine;
 use cell::queue::SlurmSettings;
+use traces_model::error::TraceError;
+use traces_model::place::Place;
 
 use self::nodes::Nodes;
-use crate::error::TraceError;
 use crate::format::Reader;
-use crate::input::{self, InputFile, Place};
+use crate::input::{self, InputFile};
 use crate::jobs::{Preset, machine_table};
 use crate::records::{FIELD_BYTES_MAX, too_long};
 

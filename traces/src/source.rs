@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::error::TraceError;
+use traces_model::error::TraceError;
+
 use crate::input;
 use crate::openb::Lists;
 use crate::reading::Reading;

@@ -1,119 +1,19 @@
-//! Tables of speeds, and what a trace says about its jobs for them. `docs/reference/speed-rules.md` has the columns.
+//! Tables of speeds. `docs/reference/speed-rules.md` has the columns.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use cell::JobId;
-use serde::{Deserialize, Serialize};
+pub use traces_model::speeds::{Profile, Row, Shared, Span, WorkUnit, check};
 
-use crate::batch_log::original_job;
-use crate::doctor::Examiner;
-use crate::error::TraceError;
-use crate::history::History;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+
 use crate::input::{self, InputFile};
 use crate::mapped::mapping::Mapping;
 use crate::mapped::units::Kind;
 use crate::mapped::{Conflict, Field, Opening, Schema, TableOptions};
 use crate::records::Records;
 use crate::remarks::Remarks;
-
-/// The kind, the bounds and the unit of work of a job.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Profile {
-    /// Position in [`BatchLog::kinds`](crate::history::BatchLog::kinds); 0 is none.
-    pub kind: u32,
-    /// The least, the submitted and the greatest number of tasks of an elastic job. The cell has the greatest, of which those
-    /// beyond the submitted ones arrive only [by an update](crate::history::Arrival::ByUpdate).
-    pub task_counts: Option<[u32; 3]>,
-    /// What the work of its acts counts.
-    pub unit: WorkUnit,
-}
-
-/// What the work of an act counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum WorkUnit {
-    /// Microseconds at speed 1.
-    #[default]
-    Time,
-    /// Steps. No replay can take these before a table of speeds has converted them.
-    Steps,
-    /// Microseconds at so many steps a second, as the bits of an `f64`.
-    TimeAt(u64),
-}
-
-impl History {
-    /// Returns the profile of a job.
-    #[must_use]
-    pub fn profile(&self, job: JobId) -> Profile {
-        let first = self.first_numbers.get(job.index()).filter(|_| !self.log.profiles.is_empty());
-        let life = first.and_then(|&it| self.lives.get(it as usize));
-        life.and_then(|it| self.log.profiles.get(&original_job(it.key.job)))
-            .copied()
-            .unwrap_or_default()
-    }
-
-    /// Whether the work of some job is in steps.
-    #[must_use]
-    pub fn has_steps(&self) -> bool {
-        self.log.profiles.values().any(|it| it.unit == WorkUnit::Steps)
-    }
-}
-
-/// How far apart the tasks of a gang are.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Span {
-    /// They are on one machine.
-    #[default]
-    Machine,
-    /// They are on several.
-    Machines,
-    /// They are in several racks.
-    Racks,
-}
-
-/// What a job has in common with its neighbour.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Shared {
-    /// The machine.
-    Machine,
-    /// Also a GPU.
-    Gpu,
-}
-
-/// The places for which a row holds. `None` is any.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub struct Row {
-    /// The job's kind.
-    pub kind: Option<String>,
-    /// The machine's type.
-    pub machine_type: Option<String>,
-    /// The job's GPUs, or its cores if it has none.
-    pub size: Option<u32>,
-    /// How far apart its tasks are.
-    pub span: Option<Span>,
-    /// The kind of a neighbour, if the row is about one.
-    pub beside: Option<Option<String>>,
-    /// What the two share; `None`: a GPU if the job has any, and else the machine.
-    pub shared: Option<Shared>,
-    /// Whether the number is a factor instead of a speed.
-    pub is_factor: bool,
-}
-
-/// Checks a speed or a factor.
-///
-/// # Errors
-/// If it is out of range. The text completes a sentence about it.
-pub fn check(number: f64) -> Result<(), &'static str> {
-    match number {
-        0.0 | 1e-9..=1e12 => Ok(()),
-        _ => Err("is neither 0 nor from 1e-9 to 1e12"),
-    }
-}
 
 /// The other usual names are Gavel's.
 const SCHEMA: Schema = Schema {
@@ -190,7 +90,8 @@ pub fn read_with(
                 }
                 _ => return Err(wrong(either, "a row has either a speed or a factor")),
             };
-        let row = Row { is_factor: field == FACTOR, ..row(records, mapping)? };
+        let mut row = row(records, mapping)?;
+        row.is_factor = field == FACTOR;
         check(number).map_err(|problem| wrong(field, &format!("{number} {problem}")))?;
 
         let (line, problem) = (records.rows.line(), "an earlier row is for the same places");
@@ -236,13 +137,12 @@ fn row(records: &Records<'_>, mapping: &Mapping) -> Result<Row, TraceError> {
             Some(Ok(size)) => Some(size),
             Some(Err(_)) => return wrong(SIZE, "is too large"),
         };
-    Ok(Row {
-        kind: name(KIND),
-        machine_type: name(TYPE),
-        size,
-        span,
-        beside,
-        shared,
-        is_factor: false,
-    })
+    let mut row = Row::default();
+    row.kind = name(KIND);
+    row.machine_type = name(TYPE);
+    row.size = size;
+    row.span = span;
+    row.beside = beside;
+    row.shared = shared;
+    Ok(row)
 }

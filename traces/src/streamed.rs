@@ -3,16 +3,20 @@
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
 
+use traces_model::doctor::{Doctor, Examiner, ReadOptions};
+use traces_model::error::TraceError;
+use traces_model::events::Event;
+use traces_model::history::{History, HistoryOptions};
+use traces_model::keys::TimeUs;
+use traces_model::kinship::Kinship;
+
 use crate::cache::{Cache, Files, ParsedDoctor};
-use crate::doctor::{Doctor, Examiner};
-use crate::error::TraceError;
+use crate::events_of;
 use crate::format::Reader;
 use crate::google_2011::stored::{self, EventWriter};
-use crate::google_2011::{self, Event, Kinship, Spool, Spooled, Tables, TimeUs};
-use crate::history::{History, HistoryOptions};
+use crate::google_2011::{self, Spool, Spooled, Tables};
 use crate::input::{InputHash, unreadable};
 use crate::source::Source;
-use crate::{ReadOptions, events_of};
 
 /// What a stream of events leaves.
 #[derive(Debug)]
@@ -98,6 +102,8 @@ pub(crate) fn spool(
     let cached = cache.get_with_files(&variant);
     let ((spooled, ParsedDoctor(doctor), sha256), files) =
         cached.map_or_else(|| cache.fill_with_files(parse, |_, _| Some(variant)), Ok)?;
-    let (spool, first) = Spool::new(spooled, files, source.given)?;
-    Ok(Some((spool, History { doctor, sha256, ..first })))
+    let (spool, mut first) = Spool::new(spooled, files, source.given)?;
+    first.doctor = doctor;
+    first.sha256 = sha256;
+    Ok(Some((spool, first)))
 }

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use crate::history::{History, HistoryOptions};
-use crate::{ReadOptions, TraceError};
+use traces_model::doctor::ReadOptions;
+use traces_model::error::TraceError;
+use traces_model::history::{History, HistoryOptions};
 
 /// Strict and lenient reading.
 pub(crate) const STRICT: ReadOptions = ReadOptions { lenient: false };

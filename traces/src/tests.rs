@@ -3,10 +3,12 @@
 use std::ops::ControlFlow;
 
 use proptest::prelude::*;
+use traces_model::doctor::ReadOptions;
+use traces_model::error::TraceError;
+use traces_model::history::{History, HistoryOptions};
 
-use crate::history::{History, HistoryOptions};
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
-use crate::{ReadOptions, TraceError, follow, history, load};
+use crate::{follow, load};
 
 #[test]
 fn the_error_for_a_wrong_source_says_what_to_write() {
@@ -35,7 +37,8 @@ fn the_error_for_a_wrong_source_says_what_to_write() {
 #[test]
 fn the_error_for_a_trace_without_times_names_those_with_times() {
     let check = |source: &str, expected: &str| {
-        let error = history(source, STRICT, HistoryOptions::default()).unwrap_err().to_string();
+        let error =
+            crate::history(source, STRICT, HistoryOptions::default()).unwrap_err().to_string();
         assert!(error.starts_with(expected), "{source}: {error}");
     };
     check("google-2011-t0", r#"trace "google-2011-t0": it does not say when its tasks came; "#);
@@ -199,7 +202,9 @@ fn load_both(pattern: &str, files: &[(&str, &[u8])]) -> [Result<crate::Trace, Tr
 
 /// Like [`load_both`], for a history.
 fn history_both(pattern: &str, files: &[(&str, &[u8])]) -> [Result<History, TraceError>; 2] {
-    read_both(pattern, files, |source, options| history(source, options, HistoryOptions::default()))
+    read_both(pattern, files, |source, options| {
+        crate::history(source, options, HistoryOptions::default())
+    })
 }
 
 fn read_both<T>(

@@ -15,20 +15,23 @@ use cell::{
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-
-use crate::error::TraceError;
-use crate::events::{Kinship, TaskKey, Usage};
-use crate::format::Reader;
-use crate::google_2011::{Scale, tables_hash};
-use crate::history::{
+use traces_model::error::TraceError;
+use traces_model::history::{
     Act, ActEnd, Arrival, BatchLog, Family, History, Life, Outside, TaskNumber, What,
 };
+use traces_model::keys::TaskKey;
+use traces_model::kinship::Kinship;
+use traces_model::scale::Scale;
+use traces_model::submissions::{TASK_COUNT_MAX, job_of_alike};
+use traces_model::usage::Usage;
+use traces_model::usage::curves::Curves;
+
+use crate::format::Reader;
+use crate::google_2011::tables_hash;
 use crate::input::watch::{self, Aspect};
 use crate::input::{self, InputFile};
 use crate::rules::Rules;
 use crate::source::Source;
-use crate::submissions::{TASK_COUNT_MAX, job_of_alike};
-use crate::usage::curves::Curves;
 
 const NAME: &str = "workload.jsonl.gz";
 const VERSION: u32 = 1;
@@ -63,7 +66,7 @@ impl Header {
             gangs: history.gangs,
             is_mixed: history.gangs
                 && (history.log.terms.values().any(|it| !it.is_gang)
-                    || history.first_numbers.iter().any(|&it| {
+                    || history.first_numbers().iter().any(|&it| {
                         history.lives.get(it as usize).is_some_and(|it| it.key.index > 0)
                     })),
             is_google_2011: traits.is_google_2011,
@@ -192,7 +195,7 @@ fn alike(tasks: &[Task]) -> Vec<Alike> {
         };
         Alike {
             index,
-            count: crate::submissions::small(tasks.len()),
+            count: traces_model::keys::small(tasks.len()),
             limit,
             reservation,
             runs: tasks[0].is_running(),
@@ -379,34 +382,24 @@ impl Stored {
         let usage = self.usage.map(|it| {
             it.into_iter().map(|(at, job, index, used)| (at, TaskKey { job, index }, used))
         });
-        Some(History {
-            log: Some(self.log.unwrap_or_default()).filter(BatchLog::is_sound)?,
-            source: source.to_owned(),
-            first_numbers: History::count(&cell),
-            cell,
-            begin_us: self.begin_us,
-            end_us: time(self.end_us)?,
-            lives: lives.collect::<Option<_>>()?,
-            acts: acts.collect::<Option<_>>()?,
-            outside: outside.collect::<Option<Vec<_>>>().filter(|it| it.is_sorted())?,
-            families: families.collect::<Option<_>>()?,
-            absent: self.absent.into_iter().map(machine).collect::<Option<_>>()?,
-            kinship,
-            usage: if self.curves.is_empty() {
-                usage.map(|it| Usage::of_parts(it).with_fragments(self.fragments).into())
-            } else {
-                Some(Usage::of_curves(Some(self.curves).filter(Curves::is_sound)?).into())
-            },
-            gangs: false,
-            nodes: Default::default(),
-            decisions: Default::default(),
-            requested_us: self.requested_us.into(),
-            dependencies: self.dependencies,
-            holds_never_ran: false,
-            generator: None,
-            doctor: crate::Doctor::default(),
-            sha256: String::new(),
-        })
+        let mut history = History::new(source, cell);
+        history.log = Some(self.log.unwrap_or_default()).filter(BatchLog::is_sound)?;
+        history.begin_us = self.begin_us;
+        history.end_us = time(self.end_us)?;
+        history.lives = lives.collect::<Option<_>>()?;
+        history.acts = acts.collect::<Option<_>>()?;
+        history.outside = outside.collect::<Option<Vec<_>>>().filter(|it| it.is_sorted())?;
+        history.families = families.collect::<Option<_>>()?;
+        history.absent = self.absent.into_iter().map(machine).collect::<Option<_>>()?;
+        history.kinship = kinship;
+        history.usage = if self.curves.is_empty() {
+            usage.map(|it| Usage::of_parts(it).with_fragments(self.fragments).into())
+        } else {
+            Some(Usage::of_curves(Some(self.curves).filter(Curves::is_sound)?).into())
+        };
+        history.requested_us = self.requested_us.into();
+        history.dependencies = self.dependencies;
+        Some(history)
     }
 }
 

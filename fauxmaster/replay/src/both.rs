@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use cell::{MachineId, TaskId};
-use traces::events::{Happened, TaskKey};
-use traces::history::History;
-use traces::internal::RunEnd;
+use traces_model::events::{Happened, RunEnd};
+use traces_model::history::History;
+use traces_model::keys::TaskKey;
 
 use crate::Paused;
 use crate::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};

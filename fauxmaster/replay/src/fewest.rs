@@ -12,8 +12,8 @@
 use std::collections::BTreeMap;
 
 use scheduler::Accounting;
-use traces::events::{Happened, TaskEventKind};
-use traces::history::{Arrival, History};
+use traces_model::events::{Happened, TaskEventKind};
+use traces_model::history::{Arrival, History};
 
 use crate::metrics::collectors::Collectors;
 use crate::offered_load::{self, machine_order};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use traces::history::{Arrival, History, TaskNumber, What};
+use traces_model::history::{Arrival, History, TaskNumber, What};
 
 /// Returns the group of each task, named by one of its tasks: all tasks of its job, of the jobs that
 /// a task of them submits, and of those that end with them or follow them.

@@ -5,7 +5,7 @@
 use std::ops::{AddAssign, Range};
 
 use serde::{Deserialize, Serialize};
-use traces::internal::UsageStep;
+use traces_model::usage::curves::UsageStep;
 
 use crate::tally::CpuAndMemory;
 use crate::usage::WINDOW_US;

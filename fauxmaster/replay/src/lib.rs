@@ -1,6 +1,6 @@
 //! Replays the work of a recorded cell under any scheduling policy, with time passing.
 //!
-//! In: a [`History`](traces::history::History), which has what came from outside and what each task
+//! In: a [`History`](traces_model::history::History), which has what came from outside and what each task
 //! does when it runs; a policy; a seed. Out: a [`Report`]. Tasks arrive, wait, run, fail, are evicted
 //! and come back under a virtual clock. Placement, preemption and limits on disruption are those of
 //! [`scheduler::Session`]. The same input gives the same report on any machine.

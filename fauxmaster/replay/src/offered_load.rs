@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{Cell, Host, MachineId, TaskState};
 use scheduler::Accounting;
 use serde::Serialize;
-use traces::history::{History, Outside, What};
+use traces_model::history::{History, Outside, What};
 
 use crate::draw::Draw;
 use crate::groups::task_of;
@@ -269,5 +269,5 @@ pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
         }
     }
     history.decisions = Default::default();
-    traces::internal::follow_copied_nodes(history, &copies);
+    traces_model::history::daemons::follow_copied_nodes(history, &copies);
 }

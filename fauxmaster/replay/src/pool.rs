@@ -1,4 +1,4 @@
-//! The nodes of a job log whose processors the scheduler sees as [one pool](traces::history::History::nodes).
+//! The nodes of a job log whose processors the scheduler sees as [one pool](traces_model::history::History::nodes).
 //!
 //! A job is one task there. It takes the free processors of the first nodes, so that figures about nodes exist, and
 //! costs time for its nodes and not for its processors.
@@ -9,7 +9,7 @@ use std::iter::{repeat, repeat_n};
 use cell::{Cell, Machine, MilliCpu, Resources, Task, TaskId};
 use optimizer_search::objective::Objective;
 use scheduler::Accounting;
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use crate::metrics::packing::Millionths;
 

@@ -4,8 +4,8 @@
 //! as a controller and its workers, draw one band.
 
 use cell::Band;
-use traces::history::History;
-use traces::internal::priority_of;
+use traces_model::history::History;
+use traces_model::scale::priority_of;
 
 use crate::draw::Draw;
 use crate::groups::groups;

@@ -2,7 +2,7 @@
 //! scheduler decides when it does.
 
 use serde::{Deserialize, Serialize};
-use traces::history::{Act, Life};
+use traces_model::history::{Act, Life};
 
 /// The work that a task has done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

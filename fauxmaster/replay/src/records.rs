@@ -5,7 +5,7 @@
 
 use cell::Band;
 use serde::{Deserialize, Serialize};
-use traces::history::ActEnd;
+use traces_model::history::ActEnd;
 
 /// What became of a job or a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,8 +7,8 @@ use std::ops::Range;
 
 use cell::{Job, JobId, Task, TaskId, TaskState};
 use scheduler::mix;
-use traces::events::TaskKey;
-use traces::history::{Act, Arrival, History, Life, Outside, TaskNumber, What};
+use traces_model::history::{Act, Arrival, History, Life, Outside, TaskNumber, What};
+use traces_model::keys::TaskKey;
 
 use crate::draw::Draw;
 use crate::groups::small;

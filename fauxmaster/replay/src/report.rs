@@ -7,10 +7,11 @@ use cell::{Band, Machine};
 use optimizer_search::objective::WORTH_OF_A_MACHINE;
 use scheduler::Snapshot;
 use serde::{Deserialize, Serialize};
-use traces::history::History;
-use traces::sample::{
-    ByBand, EventCounts, MachinesUp, NotUp, OverCapacity, Pair, ProjectUnits, Sample, Share, Spread,
+use traces_model::history::History;
+use traces_model::sample::{
+    ByBand, EventCounts, MachinesUp, NotUp, OverCapacity, Pair, ProjectUnits, Sample, Spread,
 };
+use traces_model::scale::Share;
 
 use crate::Autoscaled;
 use crate::metrics::collectors::{Collectors, tasks};

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use traces::events::Usage;
-use traces::history::History;
-use traces::internal::{UsagePeriod, UsageStep, usage_periods};
+use traces_model::history::History;
+use traces_model::usage::Usage;
+use traces_model::usage::curves::{UsagePeriod, UsageStep, usage_periods};
 
 use crate::tally::CpuAndMemory;
 use crate::usage::WINDOW_US;

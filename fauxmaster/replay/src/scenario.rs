@@ -8,8 +8,8 @@ use cell::JobId;
 use cell::cost::Series;
 use cell::queue::{QueueSettings, Rack};
 use scheduler::ClusterAutoscaler;
-use traces::events::Usage;
-use traces::history::History;
+use traces_model::history::History;
+use traces_model::usage::Usage;
 
 use crate::fewest::Probe;
 use crate::speeds::Speeds;
@@ -138,7 +138,7 @@ pub struct Scenario {
     pub drains: bool,
     /// The scheduler's decision time; none by default.
     pub decision_time: DecisionTime,
-    /// Whether the trace's own [decisions](traces::history::History::decisions) take the place of
+    /// Whether the trace's own [decisions](traces_model::history::History::decisions) take the place of
     /// the policy.
     pub is_recorded: bool,
     /// The schedulers of arriving jobs; by default, the policy's passes place them like all others.

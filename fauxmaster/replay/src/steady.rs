@@ -8,8 +8,9 @@
 use std::str::FromStr;
 
 use cell::{CowVec, Job, Machine, Resources, Task, TaskState};
-use traces::events::{Kinship, TaskKey};
-use traces::history::{Act, ActEnd, Arrival, History, Life, Outside, What};
+use traces_model::history::{Act, ActEnd, Arrival, History, Life, Outside, What};
+use traces_model::keys::TaskKey;
+use traces_model::kinship::Kinship;
 
 use crate::draw::Draw;
 use crate::report::ratio;

@@ -5,10 +5,10 @@
 //! seed, the task and the time alone.
 
 use scheduler::mix;
-use traces::events::TaskKey;
-use traces::events::Usage;
-use traces::history::{History, What};
-use traces::internal::usage_periods;
+use traces_model::history::{History, What};
+use traces_model::keys::TaskKey;
+use traces_model::usage::Usage;
+use traces_model::usage::curves::usage_periods;
 
 /// Share of the limits that each job of the usage sample of clusterdata-2011-2 (677 tasks, the first
 /// five minutes) used on average, in thousandths: CPU and memory. The data is Google's, under CC-BY

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use crate::records::{EndCause, seconds};
 
@@ -143,7 +143,7 @@ impl Watchdog {
 
 #[cfg(test)]
 mod tests {
-    use traces::history::{Act, ActEnd, Outside, What};
+    use traces_model::history::{Act, ActEnd, Outside, What};
 
     use crate::fixtures::{Fixture, SECOND_US};
     use crate::internal::try_replay;

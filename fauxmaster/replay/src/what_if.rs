@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use cell::{Band, Cell, Constraint, DomainKind, MachineId, Predicate, Spread, Strength};
 use scheduler::{UsageRatio, mix};
-use traces::events::TaskKey;
-use traces::history::{Arrival, History, Outside, TaskNumber, What};
-pub(crate) use traces::internal::{JOB_IDS, original_job};
+use traces_model::history::{Arrival, History, Outside, TaskNumber, What};
+use traces_model::keys::TaskKey;
+pub(crate) use traces_model::keys::{JOB_IDS, original_job};
 
 use crate::draw::Draw;
 use crate::groups::{groups, small, task_of};

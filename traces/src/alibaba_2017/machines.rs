@@ -3,12 +3,14 @@
 use std::collections::HashSet;
 
 use cell::{Bytes, Capacity, Machine, MilliCpu};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+use traces_model::submissions::Submissions;
 
 use super::{BYTES_OF_ONE, amount};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
-use crate::input::{InputFile, Place};
-use crate::submissions::Submissions;
+use crate::input::InputFile;
 use crate::table::{Header, Row, Table};
 
 const COLUMNS: &[&str] = &["time", "machine_id", "event", "detail", "cpus", "memory", "disk"];

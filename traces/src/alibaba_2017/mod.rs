@@ -32,13 +32,15 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use cell::{Bytes, MilliCpu, Priority, Resources, Unstated, UserId};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, one_line};
+use traces_model::finding::FindingKind;
+use traces_model::history::{ActEnd, Arrival, History, HistoryOptions};
+use traces_model::place::Place;
+use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
 
 use self::shared_time::{Amounts, SharedTime};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::{TraceError, one_line};
-use crate::history::{ActEnd, Arrival, History, HistoryOptions};
-use crate::input::{InputFile, InputHash, Place, Reach, files_in, label};
-use crate::submissions::{Run, Submission, Submissions, job_of_alike};
+use crate::input::{InputFile, InputHash, Reach, files_in, label};
 use crate::table::{Header, Row, Table};
 
 const MACHINES: &str = "server_event.csv";

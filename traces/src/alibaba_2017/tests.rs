@@ -1,7 +1,8 @@
 //! Tests of the reader: what each column does, and the real tables.
 
+use traces_model::history::{Act, Outside, What};
+
 use super::*;
-use crate::history::{Act, Outside, What};
 use crate::testing::{LENIENT, STRICT, history_of, work_us};
 
 const SERVERS: &str = "0,5,add,,64,0.5,0.5\n0,6,add,,64,1,1\n";

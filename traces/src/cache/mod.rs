@@ -22,10 +22,12 @@ use xxhash_rust::xxh3::xxh3_128;
 pub(crate) use self::files::Files;
 use self::folder::Folder;
 pub(crate) use self::parsed::{ParsedCell, ParsedDoctor, ParsedHistory};
-use crate::error::{TraceError, one_line};
+use traces_model::doctor::ReadOptions;
+use traces_model::error::{TraceError, one_line};
+
 use crate::input::watch::{self, Aspect};
 use crate::source::Source;
-use crate::{ReadOptions, Reading, input};
+use crate::{Reading, input};
 
 const FOLDER_VARIABLE: &str = "FAUXMASTER_CACHE";
 const SIZE_VARIABLE: &str = "FAUXMASTER_CACHE_SIZE";

@@ -1,8 +1,8 @@
 //! The price lists of Vantage and SkyPilot: their columns, and their rows that are no machine type.
 
 use cell::{GPU_DEVICE_COUNT_MAX, Machine};
+use traces_model::error::TraceError;
 
-use crate::error::TraceError;
 use crate::jobs::machine_table::{CPU, GPU, GPU_TYPE, NAME, PRICE, RAM, TYPE};
 use crate::mapped::KnownLayout;
 use crate::mapped::mapping::Mapping;

@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+
 use super::{Listed, TYPE_COUNT_MAX, price_lists};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::{TraceError, quoted};
-use crate::input::{InputFile, Place};
+use crate::input::InputFile;
 use crate::jobs::machine_table::{self, CPU, GPU, GRES, IDLE, NAME, PEAK, TYPE};
 use crate::jobs::machines;
 use crate::mapped::mapping::Mapping;

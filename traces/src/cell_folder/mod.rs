@@ -17,11 +17,12 @@ use std::path::Path;
 use cell::spec::{CellBuilder, JobSpec, MachineSpec, SpecError};
 use cell::{Cell, JobId, JobKind, MilliCpu};
 use jobfile::{Contents, Entry, Fault, Lines, Words};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, odd_blank, one_line, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
 
-use crate::doctor::Examiner;
-use crate::error::{TraceError, one_line, quoted};
-use crate::finding::FindingKind;
-use crate::input::{self, InputFile, InputHash, Place, Reach};
+use crate::input::{self, InputFile, InputHash, Reach};
 
 /// Maximum number of machines in a cell. Our own limit, like the next one: about a hundred times
 /// the largest trace, so that a slip of the pen (`count: 4000000000`) is an error and does not fill
@@ -109,7 +110,7 @@ fn parse(file: &InputFile) -> Result<Contents, TraceError> {
     let text = file.whole_text()?;
     let mut contents =
         jobfile::parse(&text, Words::AsTyped).map_err(|Fault { line, problem }| {
-            let problem = format!("{problem}{}", input::odd_blank(&text, line));
+            let problem = format!("{problem}{}", odd_blank(&text, line));
             TraceError::Row { file: file.label.to_string(), line, problem }
         })?;
     for entry in contents.alloc_sets.iter_mut().chain(&mut contents.jobs) {

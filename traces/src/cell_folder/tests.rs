@@ -1,7 +1,10 @@
 //! Tests of cell files: which files are read, and what the errors say.
 
+use traces_model::doctor::ReadOptions;
+use traces_model::finding::FindingKind;
+
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message, utf_16};
-use crate::{FindingKind, ReadOptions, Trace, load};
+use crate::{Trace, load};
 
 const MACHINES: &str = "version: 1\nmachines:\n- {name: m, cpu: 4, ram: 4GiB, gpus: 1}\n";
 const JOBS: &str = "version: 1\njobs:\n\

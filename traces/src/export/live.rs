@@ -15,14 +15,15 @@ use cell::live::{
     What,
 };
 use cell::{Host, JobId, Machine, MachineId, Resources};
+use traces_model::events::{BEGIN_US, MachineEventKind};
+use traces_model::history::JobTerms;
+use traces_model::keys::TaskKey;
 
 use super::live_settings::Observed;
 use super::tables::{Collection, Instance, Stamp, Tables, machine_id};
 use super::{ExportOptions, Exported};
-use crate::events::{BEGIN_US, MachineEventKind, TaskKey};
 use crate::google_2019::rows::Kind;
 use crate::google_2019::runs::{TIME_LIMIT, UNASSIGNED};
-use crate::history::JobTerms;
 
 /// The export of a cell in the making.
 #[derive(Debug)]
@@ -245,14 +246,14 @@ impl CellExport {
             // Under another policy, a job that had ended by now may not have.
             let named = run.predecessors().filter_map(|name| Some(self.state.job(&name)?.uid));
             let named: BTreeSet<u64> = named.filter(|&uid| uid < record.uid).collect();
+            let mut terms = JobTerms::default();
+            terms.is_gang = run.gang;
+            terms.gang_min = run.gang_min;
+            terms.gang_rack = run.gang_rack;
+            terms.is_service = !self.state.obeys_discipline(slot);
             let job = Collection {
                 is_gang: run.gang,
-                terms: Some(JobTerms {
-                    is_gang: run.gang,
-                    gang_min: run.gang_min,
-                    gang_rack: run.gang_rack,
-                    is_service: !self.state.obeys_discipline(slot),
-                }),
+                terms: Some(terms),
                 time_limit_us: run.time_limit_seconds.map(|it| u64::from(it) * 1_000_000),
                 max_disrupted: record.spec.max_disrupted,
                 alloc_set: record.alloc_set,
@@ -279,7 +280,7 @@ impl CellExport {
             .and_then(|it| it.tasks.last_key_value())
             .map_or(0, |it| it.0 + 1);
         for index in
-            indexes.start..indexes.end.min(known.max(crate::submissions::small(job.tasks.len())))
+            indexes.start..indexes.end.min(known.max(traces_model::keys::small(job.tasks.len())))
         {
             let (task, record) = (TaskKey { job: job.uid, index }, job.tasks.get(index as usize));
             let Some(record) = record else {

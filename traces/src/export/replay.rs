@@ -6,15 +6,15 @@ use std::path::Path;
 
 use cell::{JobId, MachineId};
 use serde::{Deserialize, Serialize};
+use traces_model::events::{BEGIN_US, Happened, MachineEventKind, RunEnd};
+use traces_model::history::{History, What};
+use traces_model::keys::{TaskKey, original_job};
 
 use super::settings::ExportSettings;
 use super::tables::{Collection, Instance, SavedTables, Stamp, Tables, machine_id};
 use super::{ExportOptions, Exported};
-use crate::batch_log::original_job;
-use crate::events::{BEGIN_US, Happened, MachineEventKind, TaskKey};
 use crate::google_2019::rows::Kind;
 use crate::google_2019::runs::{DEPENDENCY, TIME_LIMIT};
-use crate::history::{History, What};
 
 /// The export of a replay in the making.
 #[derive(Debug)]
@@ -31,15 +31,6 @@ pub struct ReplayExport {
     submitted_us: BTreeMap<TaskKey, u64>,
     /// What was told about the next event of a task.
     run_end: Option<(TaskKey, RunEnd)>,
-}
-
-/// What the event at the end of a run does not say.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RunEnd {
-    /// An eviction has thrown away or added this much work, in microseconds.
-    Lost(u64),
-    /// The task has reached its time limit.
-    TimeLimit,
 }
 
 /// An export in the checkpoint of a replay.

@@ -6,8 +6,8 @@ use std::path::Path;
 use cell::queue::SlurmSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use traces_model::error::TraceError;
 
-use crate::error::TraceError;
 use crate::input::InputFile;
 use crate::part;
 use crate::source::Source;

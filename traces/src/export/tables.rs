@@ -7,14 +7,15 @@ use cell::queue::Rack;
 use cell::{DomainKind, Job, JobKind, Machine, MachineId, Resources};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use traces_model::events::MachineEventKind;
+use traces_model::history::JobTerms;
+use traces_model::keys::TaskKey;
+use traces_model::scale::Scale;
 
 use super::parquet::{Leaf, Table};
 use super::settings::ExportSettings;
 use super::{ExportOptions, Exported};
-use crate::events::{MachineEventKind, TaskKey};
-use crate::google_2011::Scale;
 use crate::google_2019::rows::{Kind, Table as Name};
-use crate::history::JobTerms;
 use crate::rules::{Rules, Test};
 
 /// Most rows of a file. They are in memory until it is written.

@@ -9,14 +9,14 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
 use cell::{Band, Bytes, Capacity, Machine, MilliCpu};
+use traces_model::error::TraceError;
+use traces_model::history::History;
+use traces_model::submissions::Run;
 
-use crate::error::TraceError;
 use crate::format::{Format, Parents, Reader};
-use crate::history::History;
 use crate::input::find_table;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, machines};
 use crate::records::{Layout, Records, plain, rounded};
-use crate::submissions::Run;
 
 pub(super) const FORMAT: Format = Format {
     takes: [true, false],

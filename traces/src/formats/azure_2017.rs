@@ -2,7 +2,8 @@
 //!
 //! Source: `AzurePublicDatasetV1.md` of `Azure/AzurePublicDataset`, and its analysis notebook for version 2.
 
-use crate::doctor::FindingKind;
+use traces_model::finding::FindingKind;
+
 use crate::format::{Format, Probe};
 use crate::jobs::{self, Preset};
 

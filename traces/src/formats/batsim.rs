@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use cell::{Capacity, Machine, MilliCpu};
 use serde::Deserialize;
+use traces_model::error::TraceError;
+use traces_model::history::History;
 
-use crate::error::TraceError;
 use crate::format::{Format, Reader};
-use crate::history::History;
 use crate::jobs::{self, JobRow, Jobs, machines};
 use crate::records::{parse_json, rounded};
 

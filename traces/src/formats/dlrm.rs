@@ -2,11 +2,12 @@
 //!
 //! Source: the README of `cluster-trace-gpu-v2025` in `alibaba/clusterdata`.
 
-use crate::error::TraceError;
+use traces_model::error::TraceError;
+use traces_model::submissions::Run;
+
 use crate::format::Format;
 use crate::jobs::{self, Extra, JobRow, Preset};
 use crate::records::rounded;
-use crate::submissions::Run;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

@@ -1,10 +1,10 @@
 //! The GPU jobs of SenseTime's Helios (SC '21): `cluster_log.csv`, or the tables of Lucid's simulator.
 
 use cell::{Capacity, Machine};
+use traces_model::error::TraceError;
+use traces_model::history::History;
 
-use crate::error::TraceError;
 use crate::format::{Format, Reader};
-use crate::history::History;
 use crate::input::InputFile;
 use crate::jobs::{self, Jobs, Preset, machines};
 use crate::mapped::units::instant;

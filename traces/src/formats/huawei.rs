@@ -4,12 +4,13 @@
 
 use std::collections::HashMap;
 
-use crate::doctor::FindingKind;
-use crate::error::TraceError;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::History;
+use traces_model::submissions::Run;
+
 use crate::format::{Format, Reader};
-use crate::history::History;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
-use crate::submissions::Run;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     ["huawei", "huawei:[MACHINES,]VMS", "the virtual machines in the Huawei-East-1 trace"],

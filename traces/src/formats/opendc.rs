@@ -7,12 +7,12 @@ use std::path::Path;
 
 use cell::{Band, Bytes, Capacity, Machine, MilliCpu};
 use serde::Deserialize;
+use traces_model::error::TraceError;
+use traces_model::history::History;
+use traces_model::keys::TaskKey;
+use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
 
-use crate::error::TraceError;
-use crate::events::{TaskKey, Usage};
 use crate::format::{Format, Reader};
-use crate::google_2011::USAGE_WINDOW_US;
-use crate::history::History;
 use crate::input::{InputFile, find_table};
 use crate::jobs::{self, Jobs, Preset, machines};
 use crate::records::{Layout, Records, parse_json, rounded};
@@ -65,7 +65,9 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         Some(path) => Some(usage(reader, &tasks, &path, &jobs, has_power)?.into()),
         None => None,
     };
-    Ok(History { usage, ..jobs::build(reader, machines, jobs)? })
+    let mut history = jobs::build(reader, machines, jobs)?;
+    history.usage = usage;
+    Ok(history)
 }
 
 /// Calls `each` with the id and two numbers of each row.

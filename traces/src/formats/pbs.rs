@@ -5,8 +5,10 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::doctor::{Examiner, FindingKind, Tally};
-use crate::error::{TraceError, quoted};
+use traces_model::doctor::{Examiner, Tally};
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+
 use crate::format::Format;
 use crate::input::{InputFile, Text};
 use crate::jobs::{self, Preset};

@@ -3,16 +3,16 @@
 //! Source: the README of `msr-fiddle/philly-traces`.
 
 use serde::Deserialize;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::History;
+use traces_model::submissions::Run;
 
-use crate::doctor::FindingKind;
-use crate::error::TraceError;
 use crate::format::{Format, Reader};
-use crate::history::History;
 use crate::input::InputFile;
 use crate::jobs::{self, JobRow, Jobs, Preset};
 use crate::mapped::units;
 use crate::records::parse_json;
-use crate::submissions::Run;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use test_support::outside_trace;
+use traces_model::history::{History, HistoryOptions};
+use traces_model::submissions::Run;
 
 use super::*;
 use crate::format::Reader;
-use crate::history::{History, HistoryOptions};
 use crate::jobs::{JobRow, Jobs, Preset};
 use crate::source::Source;
-use crate::submissions::Run;
 use crate::testing::{STRICT, history_of, notes, work_us};
 
 const OPEN_LOOP: HistoryOptions =
@@ -352,7 +352,7 @@ fn a_failing_profile_ends_its_sequence_and_an_open_attempt_runs_on() {
     let batsim = r#"{"nb_res": 1, "jobs": [{"id": "a", "subtime": 0, "res": 1, "profile": "all"}], "profiles": {
         "good": {"delay": 1}, "bad": {"delay": 10, "ret": 1}, "all": {"seq": ["good", "bad", "good"], "repeat": 3}}}"#;
     let act = history_of("DIR/w", &[("w", batsim)], STRICT).unwrap().acts[0];
-    assert_eq!((act.work_us, act.end), (11_000_000, crate::history::ActEnd::Fail));
+    assert_eq!((act.work_us, act.end), (11_000_000, traces_model::history::ActEnd::Fail));
     let philly = r#"[{"jobid": "1", "submitted_time": "2017-10-07 01:00:00", "attempts": [
         {"start_time": "2017-10-07 01:00:00", "end_time": "2017-10-07 01:01:00", "detail": [{"gpus": ["a"]}]},
         {"start_time": "2017-10-07 01:02:00", "end_time": null, "detail": [{"gpus": ["a"]}]}]}]"#;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use cell::{Bytes, Capacity, MilliCpu, Resources};
+use traces_model::error::TraceError;
+use traces_model::history::History;
 
-use crate::error::TraceError;
 use crate::format::{Format, Reader};
-use crate::history::History;
 use crate::input::{self, find_table};
 use crate::records::{Layout, Records, rounded};
 use crate::services::{self, Service, WINDOWS_PER_DAY, WindowUsage};

@@ -19,17 +19,17 @@ use cell::{
     Band, Bytes, Capacity, DomainKind, GpuRequest, Job, Machine, MilliCpu, MilliGpu, Resources,
     Spread, UserId,
 };
+use traces_model::error::TraceError;
+use traces_model::history::{ActEnd, Arrival, History};
+use traces_model::scale::priority_of;
+use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
 
 use self::kinds::{Class, KINDS, Kind};
-use crate::error::TraceError;
 use crate::format::{Format, Parents, Reader};
-use crate::history::{ActEnd, Arrival, History};
 use crate::input::InputFile;
 use crate::jobs::machines::{add_alike, of_cluster};
-use crate::jobs::read::priority_of;
 use crate::scaled::scatter;
 use crate::services;
-use crate::submissions::{Run, Submission, Submissions, job_of_alike};
 
 pub(crate) const FORMAT: Format = Format {
     history: Some(history),
@@ -282,9 +282,10 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
 
 #[cfg(test)]
 mod tests {
+    use traces_model::doctor::ReadOptions;
+    use traces_model::history::HistoryOptions;
+
     use super::*;
-    use crate::ReadOptions;
-    use crate::history::HistoryOptions;
 
     fn read(name: &str) -> Result<History, String> {
         crate::history(

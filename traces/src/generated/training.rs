@@ -6,13 +6,13 @@
 use std::f64::consts::TAU;
 
 use cell::{Band, Bytes, Capacity, Machine, MilliCpu};
+use traces_model::error::TraceError;
+use traces_model::history::History;
+use traces_model::scale::priority_of;
 
 use super::{DAILY_SWING, DAY_S, Draws};
-use crate::error::TraceError;
 use crate::format::Reader;
-use crate::history::History;
 use crate::jobs::machines::{add_alike, of_cluster};
-use crate::jobs::read::priority_of;
 use crate::jobs::{self, JobRow, Jobs};
 
 const GPUS_PER_MACHINE: u32 = 8;

@@ -4,9 +4,12 @@
 //! never changes an event and never stops: an impossible event is counted, and then taken as true.
 
 use foldhash::{HashMap, HashSet};
+use traces_model::doctor::Examiner;
+use traces_model::events::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use traces_model::finding::FindingKind;
+use traces_model::keys::{TaskKey, TimeUs};
 
-use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
-use crate::doctor::{Examiner, FindingKind};
+use super::fields;
 
 /// A stage in the life of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +76,7 @@ impl Audit {
                 format!("request of task {job}/{index}")
             });
         }
-        event.request.note_clipped(place, &format_args!("task {job}/{index}"), examiner);
+        fields::note_clipped(event.request, place, &format_args!("task {job}/{index}"), examiner);
         match self.enter(event.task, after(event.kind)) {
             None if event.kind != TaskEventKind::Submit => {
                 examiner.note(FindingKind::OrphanTask, place, || {
@@ -127,7 +130,7 @@ fn check_machine(
         examiner
             .note(FindingKind::MissingValue, place, || format!("capacity of machine {machine}"));
     }
-    capacity.note_clipped(place, &format_args!("machine {machine}"), examiner);
+    fields::note_clipped(*capacity, place, &format_args!("machine {machine}"), examiner);
     let is_expected = match event.kind {
         MachineEventKind::Add => machines.insert(*machine),
         MachineEventKind::Remove => machines.remove(machine),

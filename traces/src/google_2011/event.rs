@@ -6,134 +6,15 @@
 
 use std::marker::PhantomData;
 
-use cell::Priority;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::events::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use traces_model::keys::{TaskKey, TimeUs};
 
-use serde::{Deserialize, Serialize};
-
-use super::scale::{self, Amounts, check_scheduling_class, read_flag, read_priority};
-use crate::doctor::Examiner;
-use crate::error::TraceError;
-use crate::input::{InputFile, Place};
+use super::fields;
+use crate::google_2011::fields::{check_scheduling_class, read_flag, read_priority};
+use crate::input::InputFile;
 use crate::table::{Row, Table};
-
-/// Time in microseconds; 0 means "before the trace", and 2^63 − 1 "after its end".
-pub type TimeUs = u64;
-
-/// The kind of a machine event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MachineEventKind {
-    /// The machine joins the cell.
-    Add,
-    /// The machine leaves the cell.
-    Remove,
-    /// The machine's capacity changes.
-    Update,
-}
-
-/// A row of `machine_events`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MachineEvent {
-    pub(crate) place: Place,
-    /// The time.
-    pub time: TimeUs,
-    /// The machine's id.
-    pub machine: u64,
-    /// The kind of event.
-    pub kind: MachineEventKind,
-    /// Hash of the microarchitecture and chipset; empty if missing.
-    pub platform: String,
-    /// The capacity, as far as the row states it.
-    pub capacity: Amounts,
-}
-
-/// The kind of a task event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TaskEventKind {
-    /// The task begins to wait.
-    Submit,
-    /// The task gets a machine.
-    Schedule,
-    /// The task loses its machine.
-    Evict,
-    /// The task ends with an error of its own.
-    Fail,
-    /// The task ends by itself.
-    Finish,
-    /// The task is ended by its user, or because another one ended.
-    Kill,
-    /// The task ended at an unknown time.
-    Lost,
-    /// The task's request or priority changes while it waits.
-    UpdatePending,
-    /// The task's request or priority changes while it runs.
-    UpdateRunning,
-}
-
-/// A task's identity in the trace: its job's id and its index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct TaskKey {
-    /// The job's id.
-    pub job: u64,
-    /// The task's index in its job.
-    pub index: u32,
-}
-
-/// A row of `task_events`. The scheduling class is checked but not kept: it tells how
-/// latency-sensitive a task is on its machine, which nothing here uses.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TaskEvent {
-    pub(crate) place: Place,
-    /// The time.
-    pub time: TimeUs,
-    /// Whether Google inserted the row in place of a lost one.
-    pub is_imputed: bool,
-    /// The task.
-    pub task: TaskKey,
-    /// The machine's id.
-    pub machine: Option<u64>,
-    /// The kind of event.
-    pub kind: TaskEventKind,
-    /// Hash of the user's name; Google's schema allows it to be missing.
-    pub user: Option<String>,
-    /// Priority in the trace's own numbers, 0..=11.
-    pub priority: u8,
-    /// The request, as far as the row states it.
-    pub request: Amounts,
-    /// Whether the tasks of the job have to be on different machines.
-    pub different_machines: Option<bool>,
-    /// The priority of a later trace, which has our scale.
-    pub(crate) exact_priority: Option<Priority>,
-}
-
-impl TaskEvent {
-    pub(crate) fn of_2019(
-        time: TimeUs,
-        task: TaskKey,
-        machine: Option<u64>,
-        kind: TaskEventKind,
-        user: Option<String>,
-        priority: Priority,
-        request: Amounts,
-    ) -> Self {
-        Self {
-            place: Place::default(),
-            time,
-            is_imputed: false,
-            task,
-            machine,
-            kind,
-            user,
-            priority: scale::priority_in_trace(priority),
-            request,
-            different_machines: None,
-            exact_priority: Some(priority),
-        }
-    }
-
-    pub(super) fn our_priority(&self) -> Priority {
-        self.exact_priority.unwrap_or_else(|| scale::priority(self.priority))
-    }
-}
 
 /// A row of `job_events`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -249,19 +130,19 @@ impl<E: Event> Iterator for Events<'_, E> {
 
 impl Event for MachineEvent {
     fn read(row: &Row<'_>) -> Result<Self, TraceError> {
-        Ok(Self {
-            place: row.place().clone(),
-            time: row.integer(0)?,
-            machine: row.integer(1)?,
-            kind: row.code(2, "a machine event type, 0 to 2", |code| match code {
-                0 => Some(MachineEventKind::Add),
-                1 => Some(MachineEventKind::Remove),
-                2 => Some(MachineEventKind::Update),
-                _ => None,
-            })?,
-            platform: row.optional(3)?.unwrap_or_default().to_owned(),
-            capacity: Amounts::read(row, 4, 5, None)?,
-        })
+        let time = row.integer(0)?;
+        let machine = row.integer(1)?;
+        let kind = row.code(2, "a machine event type, 0 to 2", |code| match code {
+            0 => Some(MachineEventKind::Add),
+            1 => Some(MachineEventKind::Remove),
+            2 => Some(MachineEventKind::Update),
+            _ => None,
+        })?;
+        let platform = row.optional(3)?.unwrap_or_default().to_owned();
+        let mut event =
+            Self::new(time, machine, kind, platform, fields::read_amounts(row, 4, 5, None)?);
+        event.place = row.place().clone();
+        Ok(event)
     }
 }
 
@@ -273,19 +154,16 @@ impl Event for TaskEvent {
         }
         let machine = row.optional(4)?.map(|_| row.integer(4)).transpose()?;
         check_scheduling_class(row, 7)?;
-        Ok(Self {
-            place: row.place().clone(),
-            time: row.integer(0)?,
-            is_imputed,
-            task: TaskKey { job: row.integer(2)?, index: row.integer(3)? },
-            machine,
-            kind: task_event_kind(row, 5)?,
-            user: row.optional(6)?.map(str::to_owned),
-            priority: read_priority(row, 8)?,
-            request: Amounts::read(row, 9, 10, Some(11))?,
-            different_machines: read_flag(row, 12)?,
-            exact_priority: None,
-        })
+        let time = row.integer(0)?;
+        let task = TaskKey { job: row.integer(2)?, index: row.integer(3)? };
+        let mut event = Self::new(row.place().clone(), time, task, task_event_kind(row, 5)?);
+        event.is_imputed = is_imputed;
+        event.machine = machine;
+        event.user = row.optional(6)?.map(str::to_owned);
+        event.priority = read_priority(row, 8)?;
+        event.request = fields::read_amounts(row, 9, 10, Some(11))?;
+        event.different_machines = read_flag(row, 12)?;
+        Ok(event)
     }
 }
 

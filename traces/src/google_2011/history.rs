@@ -15,17 +15,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Band, Cell, Host, Job, JobKind, MachineId, Priority, Task, TaskState, UserId};
 use foldhash::{HashMap, HashMapExt};
-
-use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
-use super::kinship::Kinship;
-use super::scale::{self, Amounts};
-use super::snapshot;
-use crate::history::{
+use traces_model::events::{BEGIN_US, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use traces_model::history::{
     Act, ActEnd, Arrival, Decision, DecisionKind, Family, History, Life, Outside, TaskNumber, What,
 };
+use traces_model::keys::{TaskKey, TimeUs};
+use traces_model::kinship::Kinship;
+use traces_model::scale::{self, Amounts};
 
-/// Time at which the trace begins; time 0 stands for "before".
-pub const BEGIN_US: TimeUs = 600_000_000;
+use super::snapshot;
 
 /// Longest time between the KILL and the SUBMIT of a restart.
 const RESTART_US_MAX: TimeUs = 1_000;
@@ -163,7 +161,9 @@ impl Builder {
         // An UPDATE does not bring a machine back.
         let is_up = was_up || kind == MachineEventKind::Add;
         let is_same = had.is_some_and(|had| (had.cpu, had.ram) == (cpu, ram));
-        let amounts = Amounts { cpu: Some(cpu), ram: Some(ram), ..capacity };
+        let mut amounts = capacity;
+        amounts.cpu = Some(cpu);
+        amounts.ram = Some(ram);
         let id = match known {
             Some((id, _)) if is_same => id,
             Some((id, _)) if time == 0 => {
@@ -477,30 +477,17 @@ impl Builder {
         self.absent.sort_unstable();
         self.decisions.iter_mut().for_each(|it| it.task = renumbered(it.task));
         self.decisions.sort_by_key(|it| it.time_us);
-        let history = History {
-            decisions: self.decisions.into(),
-            log: Default::default(),
-            requested_us: Default::default(),
-            dependencies: Default::default(),
-            holds_never_ran: false,
-            generator: None,
-            source: source.to_owned(),
-            first_numbers: History::count(&cell),
-            cell,
-            begin_us: BEGIN_US,
-            end_us: end_us.max(BEGIN_US),
-            lives,
-            acts: self.acts.into_iter().map(|(_, act)| act).collect(),
-            outside: self.outside,
-            families,
-            absent: self.absent,
-            gangs: false,
-            nodes: Default::default(),
-            kinship: self.kinship,
-            usage: None,
-            doctor: crate::Doctor::default(),
-            sha256: String::new(),
-        };
+        let mut history = History::new(source, cell);
+        history.decisions = self.decisions.into();
+        history.begin_us = BEGIN_US;
+        history.end_us = end_us.max(BEGIN_US);
+        history.lives = lives;
+        history.acts = self.acts.into_iter().map(|(_, act)| act).collect();
+        history.outside = self.outside;
+        history.families = families;
+        history.absent = self.absent;
+        history.kinship = self.kinship;
+
         (history, self.of_children)
     }
 

@@ -6,11 +6,13 @@
 
 use std::path::{Path, PathBuf};
 
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+
 use super::tables::{MACHINE_EVENTS, TASK_EVENTS};
-use crate::doctor::Examiner;
-use crate::error::TraceError;
-use crate::finding::FindingKind;
-use crate::input::{Place, Reach, files_in, label, listed};
+use crate::input::{Reach, files_in, label, listed};
 
 /// Returns a table's parts in order, with the names under which they are hashed.
 pub(super) fn parts(

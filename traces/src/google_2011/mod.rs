@@ -12,11 +12,11 @@
 
 mod audit;
 mod event;
+mod fields;
 mod history;
 mod kinship;
 mod layout;
 mod moment;
-mod scale;
 mod snapshot;
 mod spool;
 pub(crate) mod stored;
@@ -31,28 +31,27 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use cell::Cell;
+use traces_model::events::Event;
+use traces_model::keys::TimeUs;
+use traces_model::kinship::Kinship;
 
-pub use self::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
-pub use self::history::BEGIN_US;
 pub(crate) use self::history::Builder;
-pub use self::kinship::Kinship;
-pub use self::scale::{Amounts, priority};
-pub(crate) use self::scale::{SHARES_OF_ONE, Scale};
 pub use self::spool::Spool;
 pub(crate) use self::spool::Spooled;
 use self::stream::Each;
-pub use self::stream::Event;
 pub(crate) use self::tables::Tables;
 use self::tables::{JOB_EVENTS, TASK_EVENTS};
 use self::time_zero::TimeZero;
-pub use self::usage::Usage;
-pub(crate) use self::usage::{INCOMPLETE as INCOMPLETE_USAGE, WINDOW_US as USAGE_WINDOW_US};
+pub(crate) use self::usage::INCOMPLETE as INCOMPLETE_USAGE;
+pub use self::write::TableWriter;
 pub(crate) use self::write::tables_hash;
-pub use self::write::{Happened, TableWriter, machine_events};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
-use crate::history::{History, HistoryOptions, Outside};
-use crate::input::{InputHash, Place};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::{History, HistoryOptions, Outside};
+use traces_model::place::Place;
+
+use crate::input::InputHash;
 
 /// Reads the cell at time 0.
 pub(crate) fn read(
@@ -113,7 +112,7 @@ pub(crate) fn kinship(
     hash: &mut InputHash,
 ) -> Result<Kinship, TraceError> {
     if let Some(parts) = &tables.job_events {
-        return Kinship::read(parts, until, examiner, hash);
+        return kinship::read(parts, until, examiner, hash);
     }
     let place = Place { file: tables.label.as_str().into(), line: 1 };
     examiner.note(FindingKind::MissingTable, &place, || {
@@ -148,12 +147,14 @@ pub(crate) fn history(
         Ok(ControlFlow::Continue(()))
     })?;
     let usage = match &tables.task_usage {
-        Some(parts) if options.reads_usage => Some(Usage::read(parts, until, examiner, hash)?),
+        Some(parts) if options.reads_usage => Some(usage::read(parts, until, examiner, hash)?),
         Some(_) | None => None,
     };
     let gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
-    let (history, of_children) = builder.finish_with_children(source, end);
-    Ok((History { usage: usage.map(Arc::new), gangs, ..history }, of_children))
+    let (mut history, of_children) = builder.finish_with_children(source, end);
+    history.usage = usage.map(Arc::new);
+    history.gangs = gangs;
+    Ok((history, of_children))
 }
 
 #[cfg(test)]

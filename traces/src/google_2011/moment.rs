@@ -7,8 +7,10 @@
 
 use std::vec::Drain;
 
+use traces_model::events::{TaskEvent, TaskEventKind};
+use traces_model::keys::{TaskKey, TimeUs};
+
 use super::audit::{Phase, after, allows};
-use super::event::{TaskEvent, TaskEventKind, TaskKey, TimeUs};
 
 /// The task events of the latest time so far.
 #[derive(Debug, Default)]

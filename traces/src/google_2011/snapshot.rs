@@ -13,14 +13,12 @@ use std::collections::{BTreeSet, HashMap};
 use cell::{
     Attributes, Capacity, Cell, Host, Job, JobKind, Machine, MachineId, Task, TaskState, UserId,
 };
-
-use super::scale::{self, Amounts};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
-use crate::input::Place;
-
-/// Attribute that contains a machine's platform.
-pub(super) const PLATFORM: &str = "platform";
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::events::PLATFORM;
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+use traces_model::scale::{self, Amounts};
 
 /// A machine at the moment of the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]

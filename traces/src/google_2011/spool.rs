@@ -12,18 +12,21 @@ use cell::{Bytes, Cell, GpuRequest, MilliCpu, UserId};
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use serde::{Deserialize, Serialize};
+use traces_model::error::TraceError;
+use traces_model::events::stored::StoredMachine;
+use traces_model::events::{BEGIN_US, Event, TaskEvent};
+use traces_model::history::{Arrival, History, HistoryOptions, TaskNumber, What};
+use traces_model::keys::{TaskKey, TimeUs, small};
+use traces_model::kinship::Kinship;
+use traces_model::place::Place;
+use traces_model::scale::Amounts;
 
-use super::event::{TaskEvent, TaskKey, TimeUs};
-use super::history::{BEGIN_US, Builder};
-use super::stored::StoredMachine;
+use super::Tables;
+use super::history::Builder;
 use super::write::{KINDS, code};
-use super::{Amounts, Event, Kinship, Tables};
 use crate::cache::Files;
-use crate::error::TraceError;
 use crate::format::Reader;
-use crate::history::{Arrival, History, HistoryOptions, TaskNumber, What};
-use crate::input::{Place, unreadable};
-use crate::submissions::small;
+use crate::input::unreadable;
 
 /// Length of a window, if the trace has at most [`WINDOW_COUNT_MAX`] of them. Each has an open file.
 const WINDOW_US: TimeUs = 2 * 3_600_000_000;
@@ -155,9 +158,9 @@ impl Spool {
         source: &str,
     ) -> Result<(Self, History), TraceError> {
         let spool = Self { files, of };
-        let first = spool.window(0, source, spool.of.end_us).map_err(on_disk)?;
-        let gangs = spool.of.gangs;
-        Ok((spool, History { gangs, ..first }))
+        let mut first = spool.window(0, source, spool.of.end_us).map_err(on_disk)?;
+        first.gangs = spool.of.gangs;
+        Ok((spool, first))
     }
 
     /// Returns the history of the jobs of a window, to their ends.
@@ -178,34 +181,31 @@ impl Spool {
             }
         }
         machines.for_each(|machine| builder.machine(machine));
-        Ok(History { decisions: Arc::default(), ..builder.finish(source, end_us) })
+        let mut history = builder.finish(source, end_us);
+        history.decisions = Arc::default();
+        Ok(history)
     }
 
     fn event(&self, [time, job, machine, cpu, ram, disk, names, rest]: Row) -> TaskEvent {
         let stated = |number| Some(number).filter(|&it| it != NONE);
         let ([kind, priority, flag, ..], [a, b, c, d, ..]) =
             (rest.to_le_bytes(), names.to_le_bytes());
-        TaskEvent {
-            place: Place::default(),
-            time,
-            is_imputed: false,
-            task: TaskKey { job, index: u32::from_le_bytes([a, b, c, d]) },
-            machine: stated(machine),
-            kind: KINDS[usize::from(kind)],
-            user: usize::try_from(names >> 32)
-                .ok()
-                .and_then(|it| self.of.users.get(it.checked_sub(1)?))
-                .cloned(),
-            priority,
-            request: Amounts::exact(
-                stated(cpu).map(MilliCpu),
-                stated(ram).map(Bytes),
-                stated(disk).map(Bytes),
-                GpuRequest::NONE,
-            ),
-            different_machines: (flag < 2).then_some(flag == 1),
-            exact_priority: None,
-        }
+        let task = TaskKey { job, index: u32::from_le_bytes([a, b, c, d]) };
+        let mut event = TaskEvent::new(Place::default(), time, task, KINDS[usize::from(kind)]);
+        event.machine = stated(machine);
+        event.user = usize::try_from(names >> 32)
+            .ok()
+            .and_then(|number| self.of.users.get(number.checked_sub(1)?))
+            .cloned();
+        event.priority = priority;
+        event.request = Amounts::exact(
+            stated(cpu).map(MilliCpu),
+            stated(ram).map(Bytes),
+            stated(disk).map(Bytes),
+            GpuRequest::NONE,
+        );
+        event.different_machines = (flag < 2).then_some(flag == 1);
+        event
     }
 
     /// Calls `visit` with the jobs of each window. This is unstable.

@@ -3,13 +3,9 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-use cell::{Bytes, GpuRequest, MilliCpu, Priority};
-use serde::{Deserialize, Deserializer, Serialize};
-
-use super::{
-    Amounts, Event, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs,
-};
-use crate::input::Place;
+use serde::{Deserialize, Serialize};
+use traces_model::events::Event;
+use traces_model::events::stored::{StoredMachine, StoredTask};
 
 /// Number of records that are encoded together, behind their length.
 const BATCH: usize = 4096;
@@ -18,78 +14,9 @@ const BATCH: usize = 4096;
 enum Record {
     Machine(StoredMachine),
     /// An event without its user, and the user's number.
-    Task(#[serde(with = "TaskFields")] TaskEvent, Option<usize>),
+    Task(StoredTask, Option<usize>),
     /// The user of the next number.
     User(String),
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct StoredMachine(#[serde(with = "MachineFields")] pub(super) MachineEvent);
-
-// Places are left out: what is odd about a row has been reported before it is stored.
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "MachineEvent")]
-struct MachineFields {
-    #[serde(skip)]
-    place: Place,
-    time: TimeUs,
-    machine: u64,
-    #[serde(with = "MachineKind")]
-    kind: MachineEventKind,
-    platform: String,
-    #[serde(with = "AmountFields")]
-    capacity: Amounts,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "MachineEventKind")]
-enum MachineKind {
-    Add,
-    Remove,
-    Update,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "TaskEvent")]
-struct TaskFields {
-    #[serde(skip)]
-    place: Place,
-    time: TimeUs,
-    is_imputed: bool,
-    task: TaskKey,
-    machine: Option<u64>,
-    kind: TaskEventKind,
-    #[serde(skip)]
-    user: Option<String>,
-    priority: u8,
-    #[serde(with = "AmountFields")]
-    request: Amounts,
-    different_machines: Option<bool>,
-    exact_priority: Option<Priority>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Amounts")]
-struct AmountFields {
-    #[serde(deserialize_with = "milli_cpu")]
-    cpu: Option<MilliCpu>,
-    #[serde(deserialize_with = "bytes")]
-    ram: Option<Bytes>,
-    #[serde(deserialize_with = "bytes")]
-    disk: Option<Bytes>,
-    gpu: GpuRequest,
-    shares: [u64; 2],
-    clipped_count: u32,
-    largest: u64,
-}
-
-// The amounts' own readers also take text with units, which only a self-describing format can tell.
-fn milli_cpu<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<MilliCpu>, D::Error> {
-    Ok(Option::deserialize(deserializer)?.map(MilliCpu))
-}
-
-fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Bytes>, D::Error> {
-    Ok(Option::deserialize(deserializer)?.map(Bytes))
 }
 
 /// Writes events to a temporary file of a limited length.
@@ -117,7 +44,7 @@ impl EventWriter {
                         next
                     })
                 });
-                Record::Task(event, user)
+                Record::Task(StoredTask(event), user)
             }
         };
         self.batch.push(record);
@@ -148,9 +75,9 @@ pub(crate) fn repeat(file: impl Read, each: &mut dyn FnMut(&Event)) -> io::Resul
         for record in postcard::from_bytes::<Vec<Record>>(&bytes).map_err(io::Error::other)? {
             match record {
                 Record::Machine(event) => each(&Event::Machine(event.0)),
-                Record::Task(event, user) => {
-                    let user = user.and_then(|number| users.get(number)).cloned();
-                    each(&Event::Task(TaskEvent { user, ..event }));
+                Record::Task(StoredTask(mut event), user) => {
+                    event.user = user.and_then(|number| users.get(number)).cloned();
+                    each(&Event::Task(event));
                 }
                 Record::User(name) => users.push(name),
             }

@@ -8,12 +8,16 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::events::{Event, MachineEvent, TaskEvent};
+use traces_model::finding::FindingKind;
+use traces_model::keys::TimeUs;
+
 use super::audit::Audit;
-use super::event::{self, MachineEvent, TaskEvent, TimeUs};
+use super::event;
 use super::moment::Moment;
 use super::tables::Tables;
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
 use crate::input::InputHash;
 
 /// Number of task events that are held back to be put in order. Our guess: Google's tables need
@@ -22,26 +26,6 @@ const HELD_BACK_COUNT: usize = 4096;
 
 /// Time that stands for "after the end of the trace".
 const AFTER_THE_END: TimeUs = i64::MAX.unsigned_abs();
-
-/// An event of a machine or a task.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {
-    /// A row of `machine_events`.
-    Machine(MachineEvent),
-    /// A row of `task_events`.
-    Task(TaskEvent),
-}
-
-impl Event {
-    /// Returns the time.
-    #[must_use]
-    pub fn time(&self) -> TimeUs {
-        match self {
-            Self::Machine(event) => event.time,
-            Self::Task(event) => event.time,
-        }
-    }
-}
 
 /// A function that receives events and says whether it wants more.
 pub(super) type Each<'a> =

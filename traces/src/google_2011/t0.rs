@@ -7,11 +7,12 @@
 use std::path::Path;
 
 use cell::Cell;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
 
-use super::scale::{Amounts, check_scheduling_class, read_flag, read_priority};
+use super::fields;
 use super::snapshot::{self, SnapshotMachine, SnapshotTask};
-use crate::doctor::Examiner;
-use crate::error::TraceError;
+use crate::google_2011::fields::{check_scheduling_class, read_flag, read_priority};
 use crate::input::{InputFile, InputHash, Reach, files_in, label};
 use crate::table::{Header, Row, Table};
 
@@ -82,11 +83,11 @@ fn read_files(
     }
     let machines = read_table(machines_file, MACHINE_COLUMNS, examiner, read_machine)?;
     for SnapshotMachine { place, id, capacity, .. } in &machines {
-        capacity.note_clipped(place, &format_args!("machine {id}"), examiner);
+        fields::note_clipped(*capacity, place, &format_args!("machine {id}"), examiner);
     }
     let tasks = read_table(tasks_file, TASK_COLUMNS, examiner, read_task)?;
     for SnapshotTask { place, job, index, request, .. } in &tasks {
-        request.note_clipped(place, &format_args!("task {job}/{index}"), examiner);
+        fields::note_clipped(*request, place, &format_args!("task {job}/{index}"), examiner);
     }
     Ok((machines, tasks))
 }
@@ -112,7 +113,7 @@ fn read_machine(row: &Row<'_>) -> Result<SnapshotMachine, TraceError> {
         place: row.place().clone(),
         id: row.integer(0)?,
         platform: row.optional(1)?.unwrap_or_default().to_owned(),
-        capacity: Amounts::read(row, 2, 3, None)?,
+        capacity: fields::read_amounts(row, 2, 3, None)?,
     })
 }
 
@@ -129,7 +130,7 @@ fn read_task(row: &Row<'_>) -> Result<SnapshotTask, TraceError> {
         })?,
         priority: read_priority(row, 4)?,
         user: row.optional(6)?.map(|_| row.integer(6)).transpose()?,
-        request: Amounts::read(row, 7, 8, Some(9))?,
+        request: fields::read_amounts(row, 7, 8, Some(9))?,
         different_machines: read_flag(row, 10)?,
     })
 }

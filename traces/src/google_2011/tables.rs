@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+
 use super::{event, layout};
 use crate::cache::Cache;
-use crate::doctor::Examiner;
-use crate::error::TraceError;
 use crate::input::{InputFile, InputHash, label};
 use crate::source::Source;
 use crate::workload_file::Header;
@@ -46,9 +47,7 @@ impl Tables {
     pub(crate) fn of(source: &Source<'_>, examiner: &mut Examiner) -> Result<Self, TraceError> {
         match (source.format, source.path) {
             ("google-2011-4h", None) => Ok(Self::bundled()),
-            ("google-2011-4h", Some(_)) => {
-                Err(TraceError::UnknownFormat { given: source.given.to_owned() })
-            }
+            ("google-2011-4h", Some(_)) => Err(crate::not_found::unknown_format(source)),
             _ => Self::find(&source.folder()?, examiner),
         }
     }

@@ -3,10 +3,12 @@
 use std::ops::ControlFlow;
 
 use cell::{Host, MachineId, TaskState};
+use traces_model::doctor::ReadOptions;
+use traces_model::finding::FindingKind;
+use traces_model::history::{Arrival, HistoryOptions};
 
-use crate::history::{Arrival, HistoryOptions};
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
-use crate::{FindingKind, ReadOptions, Trace, Workload, load};
+use crate::{Trace, Workload, load};
 
 const MACHINES: &str = "0,5,0,hashB,0.5,0.2493\n0,6,0,hashA,0.25,0.25\n700,7,0,hashA,1,1\n";
 const TASKS: &str = "\
@@ -29,15 +31,16 @@ const T0_TASKS: &str = "\
 #[test]
 fn forgetting_parents_gives_the_history_that_is_built_without_them() {
     let (tables, until_us) = (super::Tables::bundled(), 1_800_000_000);
-    let (mut examiner, mut hash) = (crate::doctor::Examiner::new(STRICT), Default::default());
+    let (mut examiner, mut hash) =
+        (traces_model::doctor::Examiner::new(STRICT), Default::default());
     let mut kinship = super::kinship(&tables, until_us, &mut examiner, &mut hash).unwrap();
     kinship.forget_parents();
     let mut builder = super::Builder::new(kinship);
     let build = super::follow(&tables, &mut examiner, &mut hash, &mut |event, _| {
         match event {
             _ if event.time() > until_us => return Ok(ControlFlow::Break(())),
-            super::Event::Machine(event) => builder.machine(event),
-            super::Event::Task(event) => builder.task(&event),
+            traces_model::events::Event::Machine(event) => builder.machine(event),
+            traces_model::events::Event::Task(event) => builder.task(&event),
         }
         Ok(ControlFlow::Continue(()))
     });

@@ -9,11 +9,12 @@
 use std::collections::HashMap;
 
 use cell::Cell;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::events::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use traces_model::keys::TaskKey;
 
-use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey};
 use super::snapshot::{self, SnapshotMachine, SnapshotTask};
-use crate::doctor::Examiner;
-use crate::error::TraceError;
 
 /// The state after the events at time 0 that were applied so far. The maps are only used for
 /// lookups, never iterated.

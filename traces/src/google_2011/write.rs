@@ -13,18 +13,21 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use cell::{Machine, MachineId, Resources, TaskId};
+use cell::MachineId;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
+use traces_model::error::TraceError;
+use traces_model::events::{
+    BEGIN_US, Happened, MachineEvent, MachineEventKind, TaskEventKind, machine_event,
+    machine_events, number_of,
+};
+use traces_model::history::History;
+use traces_model::keys::{TaskKey, TimeUs};
+use traces_model::scale::{self, Scale};
 
-use super::event::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs};
-use super::history::BEGIN_US;
-use super::scale::{self, Amounts, Scale};
 use super::tables::{JOB_EVENTS, MACHINE_EVENTS, TASK_EVENTS};
-use crate::error::TraceError;
-use crate::history::{Arrival, History, TaskNumber, What};
-use crate::input::{InputFile, InputHash, Place, listed};
+use crate::input::{InputFile, InputHash, listed};
 use crate::workload_file::{self, Header};
 
 const PART: &str = "part-00000-of-00001.csv.gz";
@@ -43,89 +46,6 @@ pub struct TableWriter {
     workload: Option<History>,
     /// The present row, kept for its memory.
     row: String,
-}
-
-/// Something that happens to a task of a [`History`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Happened {
-    /// The time in microseconds; 0 for the state at the beginning.
-    pub time_us: TimeUs,
-    /// The task, in the version in force.
-    pub task: TaskNumber,
-    /// The same task in the history's cell.
-    pub id: TaskId,
-    /// The kind of event.
-    pub kind: TaskEventKind,
-    /// The task's machine.
-    pub machine: Option<MachineId>,
-}
-
-impl Happened {
-    /// Returns this as an event of Google's trace.
-    #[must_use]
-    pub fn event(&self, history: &History) -> TaskEvent {
-        let cell = &history.cell;
-        let (job, limit) = (cell.job(self.id.job), &cell.task(self.id).limit);
-        let number = |machine: MachineId| number_of(machine.index(), cell.machine(machine));
-        TaskEvent {
-            place: Place::default(),
-            time: self.time_us,
-            is_imputed: false,
-            task: history.lives[self.task as usize].key,
-            machine: self.machine.map(number),
-            kind: self.kind,
-            user: Some(cell.users[job.user.index()].clone()),
-            priority: scale::priority_in_trace(job.priority),
-            request: Amounts::of(limit),
-            different_machines: Some(job.different_machines),
-            exact_priority: None,
-        }
-    }
-
-    /// Whether this is part of the state at the beginning. A history may also begin at time 0, with an arrival.
-    pub(crate) fn is_initial(&self, history: &History) -> bool {
-        let is_there = history.lives[self.task as usize].arrival == Arrival::AtBeginning;
-        self.time_us == 0 && (history.begin_us > 0 || is_there)
-    }
-}
-
-fn machine_event(
-    history: &History,
-    time: TimeUs,
-    machine: MachineId,
-    kind: MachineEventKind,
-) -> MachineEvent {
-    let of = history.cell.machine(machine);
-    let capacity = Resources { cpu: of.capacity.cpu, ram: of.capacity.ram, ..Resources::default() };
-    MachineEvent {
-        place: Place::default(),
-        time,
-        machine: number_of(machine.index(), of),
-        kind,
-        platform: of.attributes.get(super::snapshot::PLATFORM).cloned().unwrap_or_default(),
-        capacity: Amounts::of(&capacity),
-    }
-}
-
-/// Returns the machines that are in a history's cell at the beginning, and what happens to machines
-/// later, as events of Google's trace.
-#[must_use]
-pub fn machine_events(history: &History) -> Vec<MachineEvent> {
-    let cell = &history.cell;
-    let event = |time, machine, kind| machine_event(history, time, machine, kind);
-    let machines = (0..cell.machines.len()).map(MachineId::from_index);
-    let present = machines.filter(|machine| history.absent.binary_search(machine).is_err());
-    let present = present.map(|machine| event(0, machine, MachineEventKind::Add));
-    let later = history.outside.iter().filter_map(|outside| {
-        let (kind, machine) = match outside.what {
-            What::Join(machine) => (MachineEventKind::Add, machine),
-            What::Leave(machine) => (MachineEventKind::Remove, machine),
-            What::Resize(_, machine) => (MachineEventKind::Update, machine),
-            What::Kill(_) | What::Update(..) | What::Submit(_) => return None,
-        };
-        Some(event(outside.time_us, machine, kind))
-    });
-    present.chain(later).collect()
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -428,11 +348,6 @@ pub fn cut(path: &Path, length: u64) -> io::Result<File> {
 fn end(table: Table, folder: &Path, name: &str) -> io::Result<()> {
     table.into_inner().map_err(io::IntoInnerError::into_error)?.finish()?.sync_all()?;
     fs::rename(folder.join(name).join(UNFINISHED), folder.join(name).join(PART))
-}
-
-/// Returns a machine's id in the tables, which have numbers only.
-fn number_of(index: usize, machine: &Machine) -> u64 {
-    machine.name.parse().unwrap_or(index as u64)
 }
 
 /// Writes text of a user as one field.

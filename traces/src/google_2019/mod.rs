@@ -19,21 +19,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cell::{DomainKind, Machine};
+use traces_model::error::TraceError;
+use traces_model::events::{BEGIN_US, TaskEvent};
+use traces_model::finding::FindingKind;
+use traces_model::history::History;
+use traces_model::keys::{original_job, small};
+use traces_model::kinship::Kinship;
+use traces_model::place::Place;
+use traces_model::usage::Usage;
 
 use self::rows::{Rows, Table};
-use crate::batch_log::original_job;
-use crate::doctor::FindingKind;
-use crate::error::TraceError;
-use crate::events::{BEGIN_US, Kinship, MachineEvent, TaskEvent, Usage};
 use crate::export::settings::ExportSettings;
 use crate::format::{Format, Reader};
 use crate::google_2011::Builder;
-use crate::history::History;
-use crate::input::{Place, Reach, files_in, label};
+use crate::input::{Reach, files_in, label};
 use crate::mapped::Choice;
 use crate::records::plain;
 use crate::rules::{Rules, Test};
-use crate::submissions::small;
 
 pub(crate) const FORMAT: Format = Format {
     history: Some(history),
@@ -119,7 +121,9 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let mut machines = rows.machines.iter().map(|it| {
         let known = capacities.entry(it.event.machine).or_default();
         *known = it.event.capacity.or(*known);
-        MachineEvent { capacity: *known, ..it.event.clone() }
+        let mut event = it.event.clone();
+        event.capacity = *known;
+        event
     });
     let mut next_machine = machines.next();
     let losses = runs::separate_work(&mut rows.instances, &rows.endings);
@@ -168,7 +172,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         .iter()
         .filter(|it| !it.1.after.is_empty() && reader.options.follows_parents);
     history.dependencies = dependencies.map(|(&id, job)| (id, job.after.clone())).collect();
-    if let Some(id) = crate::timeline::in_a_cycle(&history.dependencies) {
+    if let Some(id) = traces_model::order::in_a_cycle(&history.dependencies) {
         return Err(source.error(format!("collection {id} starts after a cycle of others")));
     }
     history.log.losses = losses.into_iter().map(|((at_us, task), us)| (at_us, task, us)).collect();

@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 
+use traces_model::keys::TaskKey;
+
 use super::rows::{Instance, Kind};
-use crate::events::TaskKey;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {

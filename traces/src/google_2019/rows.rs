@@ -4,15 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::queue::Rack;
 use cell::{Bytes, GPU_DEVICE_COUNT_MAX, GpuRequest, MilliCpu, MilliGpu, Priority};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::events::{MachineEvent, MachineEventKind, TaskEventKind};
+use traces_model::finding::FindingKind;
+use traces_model::history::JobTerms;
+use traces_model::keys::TaskKey;
+use traces_model::scale::{Amounts, Scale};
+use traces_model::usage::WINDOW_US as USAGE_WINDOW_US;
 
 use super::runs::{self, Ending};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
-use crate::events::{Amounts, MachineEvent, MachineEventKind, TaskEventKind, TaskKey};
 use crate::export::settings::ExportSettings;
 use crate::format::Reader;
-use crate::google_2011::{INCOMPLETE_USAGE, Scale, USAGE_WINDOW_US};
-use crate::history::JobTerms;
+use crate::google_2011::INCOMPLETE_USAGE;
 use crate::input::InputFile;
 use crate::mapped::Choice;
 use crate::records::{LIST_SEPARATOR, Layout, Records, Value, items, plain, rounded};
@@ -263,7 +267,14 @@ impl Row<'_> {
         };
         let (is_gang, gang_min) = (is_true(self.text(Column::Gang)), self.number(Column::GangMin)?);
         let is_service = self.text(Column::Service).map(Some).map(is_true);
-        Ok(is_service.map(|is_service| JobTerms { is_gang, gang_min, gang_rack, is_service }))
+        Ok(is_service.map(|is_service| {
+            let mut terms = JobTerms::default();
+            terms.is_gang = is_gang;
+            terms.gang_min = gang_min;
+            terms.gang_rack = gang_rack;
+            terms.is_service = is_service;
+            terms
+        }))
     }
 
     /// Returns an id; 0 is none.
@@ -437,14 +448,11 @@ impl Rows {
         if capacity.gpu.count as usize > GPU_DEVICE_COUNT_MAX {
             return Err(row.error(Column::Gpus, "is too large"));
         }
-        let event = MachineEvent {
-            place: row.records.place(),
-            time: row.time(Column::Time)?,
-            machine: row.needed(Column::Machine)?,
-            kind,
-            platform: row.text(Column::Platform).unwrap_or_default(),
-            capacity,
-        };
+        let time = row.time(Column::Time)?;
+        let machine = row.needed(Column::Machine)?;
+        let platform = row.text(Column::Platform).unwrap_or_default();
+        let mut event = MachineEvent::new(time, machine, kind, platform, capacity);
+        event.place = row.records.place();
         self.machines.push(MachineRow {
             event,
             order: row.number(Column::Order)?.unwrap_or(0),

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use traces_model::events::BEGIN_US;
+use traces_model::keys::TaskKey;
+
 use super::rows::{Instance, Kind};
-use crate::events::{BEGIN_US, TaskKey};
 
 /// Values of `x_cause` that change the meaning of a row. 0.3 wrote the end at a time limit as an eviction, with the last.
 pub(crate) const TIME_LIMIT: &str = "time-limit";

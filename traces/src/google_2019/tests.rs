@@ -1,15 +1,15 @@
 use std::os::unix::fs::symlink;
 
 use test_support::outside_trace;
+use traces_model::events::MachineEventKind;
+use traces_model::history::{Arrival, HistoryOptions, What};
 
 use super::*;
-use crate::events::MachineEventKind;
-use crate::history::{Arrival, HistoryOptions, What};
 use crate::source::Source;
 use crate::testing::{STRICT, history_of};
 
 /// Reads a real file under the names of these tables.
-fn rows(name: &str, tables: &[&str]) -> Option<(Rows, crate::Doctor)> {
+fn rows(name: &str, tables: &[&str]) -> Option<(Rows, traces_model::doctor::Doctor)> {
     let (path, folder) = (outside_trace(name)?, tempfile::tempdir().unwrap());
     tables
         .iter()
@@ -150,5 +150,5 @@ fn dedicated_machines_take_their_tasks_along_and_empty_usage_is_none() {
     let rows = read(&mut reader).unwrap();
     assert!(rows.instances.iter().map(|it| it.task.job).eq([2, 2]) && rows.usage.is_empty());
     assert!(matches!(rows.constraints[&2][0].1, Some(crate::rules::Test::Less(3))));
-    assert_eq!(reader.examiner.finish().count(crate::FindingKind::MissingValue), 1);
+    assert_eq!(reader.examiner.finish().count(traces_model::finding::FindingKind::MissingValue), 1);
 }

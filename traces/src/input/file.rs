@@ -12,10 +12,10 @@ use std::sync::Arc;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::read::{GzDecoder, MultiGzDecoder};
+use traces_model::error::{TraceError, one_line};
 
 use super::packing::Packing;
 use super::{foreign, label, unreadable, watch, workbook};
-use crate::error::{TraceError, one_line};
 
 /// First bytes of a gzip file (RFC 1952 §2.3.1).
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];

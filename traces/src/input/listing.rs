@@ -8,11 +8,13 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+
 use super::watch::{self, Aspect};
-use super::{InputFile, Place, foreign, label, unpacked, unreadable};
-use crate::doctor::Examiner;
-use crate::error::TraceError;
-use crate::finding::FindingKind;
+use super::{InputFile, foreign, label, unpacked, unreadable};
 
 /// The depth to which a folder is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,9 +157,9 @@ fn foreign_file(path: &Path) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use traces_model::doctor::{Doctor, ReadOptions};
+
     use super::*;
-    use crate::ReadOptions;
-    use crate::doctor::Doctor;
     use crate::testing::{folder_with, gzip};
 
     fn names(files: &[(&str, &[u8])], reach: Reach) -> (Vec<String>, Doctor) {

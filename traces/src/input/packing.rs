@@ -5,10 +5,10 @@ use std::io::{self, Cursor, Read};
 use flate2::read::MultiGzDecoder;
 use ruzstd::decoding::errors::FrameDecoderError;
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
+use traces_model::error::quoted;
 use zip::ZipArchive;
 
 use super::workbook;
-use crate::error::quoted;
 
 /// Endings of the names of packed files.
 const ENDINGS: [&str; 4] = [".gz", ".xz", ".zst", ".zip"];

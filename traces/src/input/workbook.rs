@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 use std::io::{self, Cursor, Read};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
+use traces_model::error::quoted;
 use zip::ZipArchive;
 
 use super::packing::unsupported;
-use crate::error::quoted;
 
 /// Most bytes of a workbook's parts when they are unpacked, and of its sheet as csv. Our own limit: a full sheet of a
 /// million rows with a dozen columns has about half of it.

@@ -3,20 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use cell::{Band, DomainKind, Job, Machine, MilliCpu, Spread, Task, UserId};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::history::{Arrival, BatchLog, History, ServiceRow, Start};
+use traces_model::keys::small;
+use traces_model::scale::priority_of;
+use traces_model::speeds::{Profile, WorkUnit};
+use traces_model::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
+use traces_model::usage::curves::TaskRange;
 
 use super::division::{Adjustment, Divider, Division};
 use super::gigabytes::{self, Request};
-use super::read::{JobRow, Jobs, priority_of};
+use super::read::{JobRow, Jobs};
 use super::rooms::Rooms;
 use super::span::{self, CPU, Part};
-use crate::batch_log::ServiceRow;
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::{TraceError, quoted};
 use crate::format::{Parents, Reader};
-use crate::history::{Arrival, BatchLog, History, Start};
-use crate::speeds::{Profile, WorkUnit};
-use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike, small};
-use crate::usage::curves::TaskRange;
 
 pub(super) const DAY_US: u64 = 86_400_000_000;
 
@@ -109,7 +111,7 @@ pub(crate) fn build(
     let mut earliest_us: Vec<u64> =
         jobs.rows.iter().map(|job| job.submit.unwrap_or_default() - origin_us).collect();
     if reader.options.follows_parents {
-        for at in crate::timeline::in_order(&dependencies) {
+        for at in traces_model::order::in_order(&dependencies) {
             let latest_us = dependencies[&at].iter().map(|&it| earliest_us[it]).max().unwrap_or(0);
             earliest_us[at] = earliest_us[at].max(latest_us);
         }
@@ -324,18 +326,14 @@ pub(crate) fn build(
     let dependencies = dependencies.map(|(at, before)| {
         (id(at), before.into_iter().map(id).filter(|&it| it != id(at)).collect())
     });
-    let mut history = History {
-        gangs: has_gangs,
-        log: BatchLog {
-            services: services.into(),
-            service_rows: service_rows.into(),
-            extra_columns: extra_columns.finish(&jobs.rows, origin_us).into(),
-            ..log
-        },
-        requested_us: BTreeMap::from_iter(requested_us).into(),
-        dependencies: dependencies.collect(),
-        ..submissions.finish(reader.source.given)?
-    };
+    let mut history = submissions.finish(reader.source.given)?;
+    history.gangs = has_gangs;
+    history.log = log;
+    history.log.services = services.into();
+    history.log.service_rows = service_rows.into();
+    history.log.extra_columns = extra_columns.finish(&jobs.rows, origin_us).into();
+    history.requested_us = BTreeMap::from_iter(requested_us).into();
+    history.dependencies = dependencies.collect();
     if !history.dependencies.is_empty() {
         history.end_us = history.end_us.max(history.last_end_us()).min(reader.options.until_us);
     }
@@ -399,10 +397,12 @@ fn log(
         log.account_of =
             BTreeMap::from_iter(kept.iter().map(|&at| (id(at), jobs.rows[at].account))).into();
     }
-    let profile = |job: &JobRow| Profile {
-        kind: job.kind,
-        task_counts: job.bounds.map(|[least, most]| [least, job.tasks, most]),
-        unit: if job.steps.is_some() { WorkUnit::Steps } else { WorkUnit::Time },
+    let profile = |job: &JobRow| {
+        let mut profile = Profile::default();
+        profile.kind = job.kind;
+        profile.task_counts = job.bounds.map(|[least, most]| [least, job.tasks, most]);
+        profile.unit = if job.steps.is_some() { WorkUnit::Steps } else { WorkUnit::Time };
+        profile
     };
     let profiles = kept.iter().map(|&at| (id(at), profile(&jobs.rows[leaders[at]])));
     log.profiles = BTreeMap::from_iter(profiles.filter(|it| it.1 != Profile::default())).into();
@@ -427,7 +427,7 @@ fn log(
             others.filter_map(|it| it.end.or(it.start.zip(it.duration).map(|it| it.0 + it.1)));
         let (submit_us, start_us) = (job.submit?, job.start.filter(|&it| Some(it) >= job.submit)?);
         let waited_us = start_us.saturating_sub(ends_us.fold(submit_us, u64::max));
-        Some(Start { job: id(at), at_us: start_us - origin_us, waited_us })
+        Some(Start::new(id(at), start_us - origin_us, waited_us))
     };
     let said = log.set_starts(ran().filter_map(start).collect(), ran().count());
     said.into_iter().for_each(|it| examiner.tell(&jobs.file, it));
@@ -471,7 +471,7 @@ fn dependencies(
             }
         }
     }
-    match crate::timeline::in_a_cycle(&before).map(|at| &jobs.rows[at]) {
+    match traces_model::order::in_a_cycle(&before).map(|at| &jobs.rows[at]) {
         Some(job) => {
             Err(jobs.place(job).field("after", "the job waits for a cycle of dependencies"))
         }

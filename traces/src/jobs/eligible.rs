@@ -4,14 +4,16 @@
 //! a table may use its name for something else, such as `yes` and `no`. Such values cause a warning instead of an error, unless
 //! `--columns` names the column.
 
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::submissions::Run;
+
 use super::fields::ELIGIBLE;
 use super::read::{JobRow, Jobs};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
 use crate::mapped::mapping::Mapping;
 use crate::mapped::needs_order;
 use crate::records::Records;
-use crate::submissions::Run;
 
 /// What the number 1 becomes when it is read as a time.
 const ONE_SECOND_US: u64 = 1_000_000;

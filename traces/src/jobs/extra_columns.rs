@@ -1,15 +1,13 @@
-//! The columns of a job table that the simulation does not use, such as a deadline.
+//! Reads the columns of a job table that the simulation does not use, such as a deadline.
 //!
-//! Policies and metrics in Python can read them. No value in such a column is an error: a column that holds anything but
-//! numbers or dates is text.
+//! No value in such a column is an error: a column that holds anything but numbers or dates is text.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde::{Deserialize, Serialize};
+use traces_model::extra_columns::{Content, ExtraColumn, ExtraColumns, RowStart};
+use traces_model::keys::TaskKey;
 
 use super::read::JobRow;
-use crate::batch_log::original_job;
-use crate::events::TaskKey;
 use crate::mapped::units::{self, DateOrder};
 use crate::records::{LIST_SEPARATOR, Records, Value};
 
@@ -33,68 +31,23 @@ pub(crate) fn are_kept() -> bool {
     ARE_KEPT.load(Ordering::Relaxed)
 }
 
-/// The extra columns of a job table.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExtraColumns {
-    /// The columns, in the order of the table.
-    pub columns: Vec<ExtraColumn>,
-    /// The first task of each row that has any, in ascending order.
+/// The extra columns of a table that is being read.
+#[derive(Debug, Default)]
+pub(crate) struct ExtraRows {
+    columns: Vec<Draft>,
     rows: Vec<RowStart>,
     row_count: u32,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct RowStart {
-    task: TaskKey,
-    row: u32,
-}
-
-/// One extra column.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExtraColumn {
-    /// The name in the table.
-    pub name: String,
-    /// Whether the values are dates, or numbers that follow the submission times.
-    pub looks_like_times: bool,
-    /// Whether the values seem to be seconds since 1970, whereas the trace's clock begins at its first day.
-    pub looks_like_unix_times: bool,
-    /// If most values are numbers or dates: the first other value, with its file and line.
-    pub odd_value: Option<String>,
+/// One column that is being read.
+#[derive(Debug)]
+struct Draft {
+    column: ExtraColumn,
     /// The number of values that are numbers or dates, less the number of the other values.
     numeric_majority: i64,
-    content: Content,
-    /// The bits of each row's number, which is NaN where the value is missing.
-    numbers: Vec<u64>,
-    /// The texts of all rows, and where each one ends.
-    texts: String,
-    text_ends: Vec<usize>,
 }
 
-/// What all values of a column have in common.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-enum Content {
-    #[default]
-    Nothing,
-    Numbers,
-    Dates,
-    Text,
-}
-
-impl ExtraColumns {
-    /// Returns the number of rows.
-    #[must_use]
-    pub const fn row_count(&self) -> usize {
-        self.row_count as usize
-    }
-
-    /// Returns the row of the table from which a task comes. A resampled copy of a job has its original's row.
-    #[must_use]
-    pub fn row_of(&self, task: TaskKey) -> Option<usize> {
-        let task = TaskKey { job: original_job(task.job), ..task };
-        let start = self.rows[..self.rows.partition_point(|start| start.task <= task)].last()?;
-        (start.task.job == task.job).then_some(start.row as usize)
-    }
-
+impl ExtraRows {
     /// Begins a file of the table. Returns the position of each extra column in that file, which may lack some.
     pub(super) fn begin_file(&mut self, records: &mut Records<'_>) -> Vec<Option<usize>> {
         let unread = if are_kept() { records.want_unread() } else { Vec::new() };
@@ -102,17 +55,18 @@ impl ExtraColumns {
         for name in unread.iter().map(|&position| &names[position]) {
             // pandas stores an index without a name as such a column.
             let is_named = !name.is_empty() && !name.starts_with("__index_level_");
-            if is_named && self.columns.iter().all(|column| column.name != *name) {
-                self.columns.push(ExtraColumn {
+            if is_named && self.columns.iter().all(|draft| draft.column.name != *name) {
+                let column = ExtraColumn {
                     name: name.clone(),
                     numbers: vec![f64::NAN.to_bits(); self.row_count as usize],
                     text_ends: vec![0; self.row_count as usize],
                     ..ExtraColumn::default()
-                });
+                };
+                self.columns.push(Draft { column, numeric_majority: 0 });
             }
         }
 
-        let position_of = |column: &ExtraColumn| {
+        let position_of = |Draft { column, .. }: &Draft| {
             unread.iter().copied().find(|&position| names[position] == column.name)
         };
         self.columns.iter().map(position_of).collect()
@@ -140,52 +94,32 @@ impl ExtraColumns {
     }
 
     /// Settles the type of each column, and puts dates on the trace's clock, which begins at `origin_us`.
-    pub(super) fn finish(mut self, jobs: &[JobRow], origin_us: u64) -> Self {
+    pub(super) fn finish(mut self, jobs: &[JobRow], origin_us: u64) -> ExtraColumns {
         if self.columns.is_empty() {
-            return Self::default();
+            return ExtraColumns::default();
         }
         self.rows.sort_by_key(|start| start.task);
-        self.columns.iter_mut().for_each(|column| column.finish(jobs, origin_us));
-        self
+        let columns = self.columns.into_iter().map(|draft| draft.finish(jobs, origin_us));
+        ExtraColumns { columns: columns.collect(), rows: self.rows, row_count: self.row_count }
     }
 }
 
-impl ExtraColumn {
-    /// Whether the column has texts instead of numbers.
-    #[must_use]
-    pub fn is_text(&self) -> bool {
-        self.content == Content::Text
-    }
-
-    /// Returns the number in a row, or NaN if there is none.
-    #[must_use]
-    pub fn number(&self, row: Option<usize>) -> f64 {
-        row.and_then(|row| self.numbers.get(row)).map_or(f64::NAN, |&bits| f64::from_bits(bits))
-    }
-
-    /// Returns the text in a row, which is empty if there is none.
-    #[must_use]
-    pub fn text(&self, row: Option<usize>) -> &str {
-        let Some(row) = row.filter(|&row| row < self.text_ends.len()) else { return "" };
-        let start = row.checked_sub(1).map_or(0, |previous| self.text_ends[previous]);
-        &self.texts[start..self.text_ends[row]]
-    }
-
+impl Draft {
     fn add(&mut self, value: Value<'_>, records: &Records<'_>, order: Option<DateOrder>) {
         let text = value.text().unwrap_or_default();
         if text.contains(LIST_SEPARATOR) {
-            self.texts.push_str(&text.replace(LIST_SEPARATOR, ","));
+            self.column.texts.push_str(&text.replace(LIST_SEPARATOR, ","));
         } else {
-            self.texts.push_str(&text);
+            self.column.texts.push_str(&text);
         }
-        self.text_ends.push(self.texts.len());
+        self.column.text_ends.push(self.column.texts.len());
         if self.numeric_majority < -TEXT_MAJORITY {
             return;
         }
 
         let is_id = text.parse::<i128>().is_ok_and(|whole| whole.unsigned_abs() > EXACT_MAX);
         let (content, number) = match value.stated() {
-            Value::Missing => return self.numbers.push(f64::NAN.to_bits()),
+            Value::Missing => return self.column.numbers.push(f64::NAN.to_bits()),
             Value::Instant(us) => (Content::Dates, us as f64),
             Value::Float(number) | Value::Duration(number) => (Content::Numbers, number),
             Value::Int(number) if !is_id => (Content::Numbers, number as f64),
@@ -198,41 +132,42 @@ impl ExtraColumn {
             Value::Int(_) | Value::Text(_) => (Content::Text, f64::NAN),
         };
         self.numeric_majority += if content == Content::Text { -1 } else { 1 };
-        if content == Content::Text && !is_id && self.odd_value.is_none() {
+        if content == Content::Text && !is_id && self.column.odd_value.is_none() {
             let place = records.place();
-            self.odd_value =
+            self.column.odd_value =
                 Some(format!("{} in {}, line {}", value.quoted(), place.file, place.line));
         }
 
-        let is_uniform = [Content::Nothing, content].contains(&self.content);
-        self.content = if is_uniform { content } else { Content::Text };
-        self.numbers.push(number.to_bits());
+        let is_uniform = [Content::Nothing, content].contains(&self.column.content);
+        self.column.content = if is_uniform { content } else { Content::Text };
+        self.column.numbers.push(number.to_bits());
     }
 
-    fn finish(&mut self, jobs: &[JobRow], origin_us: u64) {
-        if self.is_text() {
-            self.odd_value.take_if(|_| self.numeric_majority <= 0);
-            self.numbers = Vec::new();
-            return;
+    fn finish(mut self, jobs: &[JobRow], origin_us: u64) -> ExtraColumn {
+        if self.column.is_text() {
+            self.column.odd_value.take_if(|_| self.numeric_majority <= 0);
+            self.column.numbers = Vec::new();
+            return self.column;
         }
 
-        (self.texts, self.text_ends) = Default::default();
-        if self.content == Content::Dates {
-            for bits in &mut self.numbers {
+        (self.column.texts, self.column.text_ends) = Default::default();
+        if self.column.content == Content::Dates {
+            for bits in &mut self.column.numbers {
                 *bits = ((f64::from_bits(*bits) - origin_us as f64) / 1e6).to_bits();
             }
         }
-        let is_numeric_time =
-            self.content == Content::Numbers && self.follows_submissions(jobs, origin_us > 0);
-        self.looks_like_times = self.content == Content::Dates || is_numeric_time;
-        self.looks_like_unix_times = is_numeric_time && origin_us > 0;
+        let is_numeric_time = self.column.content == Content::Numbers
+            && self.follows_submissions(jobs, origin_us > 0);
+        self.column.looks_like_times = self.column.content == Content::Dates || is_numeric_time;
+        self.column.looks_like_unix_times = is_numeric_time && origin_us > 0;
+        self.column
     }
 
     /// Whether the values lie after their jobs' submissions, and move with them. Zero and below often mean "none".
     fn follows_submissions(&self, jobs: &[JobRow], has_dates: bool) -> bool {
         let (mut values, mut offsets) = (Vec::new(), Vec::new());
         for job in jobs {
-            let value = self.number(job.extra_row.map(|row| row as usize));
+            let value = self.column.number(job.extra_row.map(|row| row as usize));
             if value > 0.0 {
                 values.push(value);
                 offsets.push(value - job.submit.unwrap_or(0) as f64 / 1e6);

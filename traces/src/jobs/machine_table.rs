@@ -5,6 +5,9 @@ use std::ops::Range;
 
 use cell::internal::expand_host_list;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
 
 use super::machines::{
     COUNT_MAX, add_alike, add_node, divided, gpus_of_a_node, join_partition, set_type,
@@ -14,8 +17,6 @@ use super::offer::{self, Offer, add_spare};
 use super::preset::Preset;
 use super::read::choices;
 use super::{features, gpu_types};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
 use crate::format::Reader;
 use crate::input::InputFile;
 use crate::mapped::mapping::Mapping;

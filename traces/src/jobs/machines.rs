@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::GPU_DEVICE_COUNT_MAX;
 use cell::queue::PARTITION_PREFIX;
 use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
+use traces_model::error::TraceError;
 
 use super::offer::{self, Offer, add_spare};
 use super::{features, gpu_types};
 use crate::catalogue::Catalogue;
-use crate::error::TraceError;
 use crate::format::Reader;
 use crate::mapped::TableOptions;
 use crate::reading::MachineForm;

@@ -47,9 +47,10 @@ pub(crate) use self::build::{DATE_US_MIN, build, origin_us};
 use self::infer::Inferred;
 pub(crate) use self::preset::{Extra, Preset};
 pub(crate) use self::read::{JobRow, Jobs};
-use crate::error::TraceError;
+use traces_model::error::TraceError;
+use traces_model::history::History;
+
 use crate::format::Reader;
-use crate::history::History;
 
 /// Reads the source `FORMAT:[MACHINES,]JOBS`.
 pub(crate) fn history(reader: &mut Reader<'_>, preset: &Preset) -> Result<History, TraceError> {

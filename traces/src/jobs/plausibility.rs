@@ -1,11 +1,13 @@
 //! What a table of jobs says but hardly means. Each check tells the user; only a zero among dates is changed.
 
+use traces_model::doctor::Examiner;
+use traces_model::finding::FindingKind;
+use traces_model::submissions::Run;
+
 use super::build::{DATE_US_MIN, DAY_US};
 use super::preset::Extra;
 use super::read::{JobRow, Jobs};
-use crate::doctor::{Examiner, FindingKind};
 use crate::mapped::{look_like_day_numbers, pasteable};
-use crate::submissions::Run;
 
 const SECOND_US: u64 = 1_000_000;
 const HOUR_US: u64 = 3600 * SECOND_US;

@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 
 use cell::Band;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
 
 use super::read::{JobRow, Jobs};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
 use crate::mapped::{Choice, OwnRows};
 use crate::records::Records;
 

@@ -6,9 +6,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cell::{Band, Priority};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::ActEnd;
+use traces_model::place::Place;
+use traces_model::scale::priority_of;
+use traces_model::submissions::Run;
 
 use super::eligible::EligibleColumn;
-use super::extra_columns::ExtraColumns;
+use super::extra_columns::ExtraRows;
 use super::fields::{
     ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
     GPU_TYPE, HOSTS, ID, KIND, MAX_TASKS, MIN_TASKS, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM,
@@ -16,16 +23,12 @@ use super::fields::{
 };
 use super::preset::{Extra, Preset};
 use super::{machine_table, plausibility};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
 use crate::format::Reader;
-use crate::history::ActEnd;
-use crate::input::{InputFile, Place, Reach, files_in, label};
+use crate::input::{InputFile, Reach, files_in, label};
 use crate::mapped::mapping::Mapping;
 use crate::mapped::units::DateOrder;
 use crate::mapped::{Choice, Opening, with_date_order};
 use crate::records::{Records, items};
-use crate::submissions::Run;
 
 /// Beginnings of the states of a job that did not finish.
 const FAILED: [&str; 10] =
@@ -128,12 +131,6 @@ impl JobRow {
     }
 }
 
-/// Returns the priority that stands for a band.
-#[must_use]
-pub fn priority_of(band: Band) -> Priority {
-    Priority::new([0, 100, 116, 200, 360][band as usize]).expect("each is at most 450")
-}
-
 /// Names by their numbers. Number 0 is the lack of a name. The map is never iterated.
 #[derive(Debug)]
 pub(crate) struct Names {
@@ -168,7 +165,7 @@ pub(crate) struct Jobs {
     pub(crate) services: Names,
     pub(crate) hosts: Names,
     pub(crate) kinds: Names,
-    pub(crate) extra_columns: ExtraColumns,
+    pub(crate) extra_columns: ExtraRows,
     /// Whether the table tells submissions from starts.
     pub(crate) has_waits: bool,
     pub(crate) has_ids: bool,
@@ -210,7 +207,7 @@ impl Jobs {
             services: names(""),
             hosts: names(""),
             kinds: names(""),
-            extra_columns: ExtraColumns::default(),
+            extra_columns: ExtraRows::default(),
             gpu_advice: Preset::PLAIN.gpu_advice,
             spans,
         }

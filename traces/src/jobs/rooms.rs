@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use cell::{Constraint, Machine};
+use traces_model::doctor::Examiner;
+use traces_model::finding::FindingKind;
 
 use super::machines::{Partitions, Room};
 use super::read::{JobRow, Jobs};
 use super::{features, gpu_types};
-use crate::doctor::{Examiner, FindingKind};
 
 /// By the numbers of partition and features; `None` if there is no such machine.
 type ByWish = BTreeMap<[u32; 2], Option<Room>>;

@@ -1,4 +1,5 @@
-use crate::history::{History, What};
+use traces_model::history::{History, What};
+
 use crate::testing::{LENIENT, STRICT, history_of, notes};
 
 const CLUSTER: &str = "--cluster 2:cpu=8,ram=64Gi,gpu=4";
@@ -9,7 +10,10 @@ fn read(options: &str, table: &str) -> Result<History, String> {
 
 /// Returns for each task its arrival and run time in seconds, its milli-CPU, GiB and GPUs.
 fn tasks(history: &History) -> Vec<[u64; 5]> {
-    let of = |((number, life), (.., task)): ((u32, &crate::history::Life), (_, _, &cell::Task))| {
+    let of = |((number, life), (.., task)): (
+        (u32, &traces_model::history::Life),
+        (_, _, &cell::Task),
+    )| {
         let at_us = history
             .outside
             .iter()

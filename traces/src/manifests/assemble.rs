@@ -28,6 +28,10 @@ use cell::kube::{
     TolerationOperator,
 };
 use cell::{Cell, Host, Job, JobKind, MachineId, Task, TaskState, UserId};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
 
 use super::admission::request_by_default;
 use super::asks::{AlikeTasks, Numbered, grouped_by_request};
@@ -43,10 +47,6 @@ use super::pile::Pile;
 use super::pod::Template;
 use super::selector::equal_to;
 use super::told::GroupedFindings;
-use crate::doctor::Examiner;
-use crate::error::{TraceError, quoted};
-use crate::finding::FindingKind;
-use crate::input::Place;
 
 /// Maximum number of tasks in a cell, as in `cell_folder`.
 const TASK_COUNT_MAX: u64 = 10_000_000;
@@ -65,7 +65,7 @@ pub(super) fn entry(place: &Place, line: u64, identity: &Identity, fault: &Fault
     TraceError::Entry {
         file: place.file.to_string(),
         line,
-        entry: crate::error::one_line(&format!("{} {name}", identity.kind.name())),
+        entry: traces_model::error::one_line(&format!("{} {name}", identity.kind.name())),
         field: fault.field(),
         problem: fault.problem.clone(),
     }

@@ -19,12 +19,12 @@ use cell::internal::{BudgetRule, PodCount};
 use cell::kube::{DisruptionBudget, Selector};
 use k8s_openapi::api::policy::v1 as policy;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use traces_model::error::quoted;
 
 use super::dump::{Controller, LivePod, Shape};
 use super::fault::Fault;
 use super::owners::Owners;
 use super::selector::label_selector;
-use crate::error::quoted;
 
 /// The rule by which a budget protects pods.
 #[derive(Clone, Debug)]

@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::kube::{Amounts, Labels, Node, Pod, PreemptionPolicy, Selector, Volume};
+use traces_model::place::Place;
 
 use super::admission::RuntimeClass;
 use super::budget::Budget;
 use super::eviction::{Marks, Tolerance};
 use super::kind::Kind;
 use super::pod::Template;
-use crate::input::Place;
 
 /// End of the name of a pod that is added to a dump.
 pub(super) const PROBE: &str = "@new";

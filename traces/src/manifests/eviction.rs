@@ -77,7 +77,7 @@ impl Marks {
 fn protection(annotations: &Labels, keys: &[&str], permitting: &str) -> Option<String> {
     keys.iter().find_map(|key| {
         let value = annotations.get(*key).filter(|value| *value != permitting)?;
-        Some(format!("{key}: {}", crate::error::quoted(value)))
+        Some(format!("{key}: {}", traces_model::error::quoted(value)))
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::error::{one_line, quoted};
+use traces_model::error::{one_line, quoted};
 
 /// A step of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -13,8 +13,7 @@ use std::fmt;
 
 use cell::kube::Labels;
 use cell::{GPU_DEVICE, GPU_DEVICE_COUNT_MAX, GpuRequest, MilliGpu};
-
-use crate::error::quoted;
+use traces_model::error::quoted;
 
 /// Number of GPUs: a resource of nodes, and an annotation of pods.
 pub(super) const COUNT: &str = "alibabacloud.com/gpu-count";

@@ -56,11 +56,12 @@ mod yaml;
 use std::path::Path;
 
 use cell::Cell;
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, one_line, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
 
-use crate::doctor::Examiner;
-use crate::error::{TraceError, one_line, quoted};
-use crate::finding::FindingKind;
-use crate::input::{self, InputFile, InputHash, Place, Reach};
+use crate::input::{self, InputFile, InputHash, Reach};
 use pile::Pile;
 use take::Taker;
 pub use tree::{Spot, Tree};
@@ -82,7 +83,7 @@ pub(crate) fn read(
 pub fn load_with_pod(
     cluster: &str,
     pod: &str,
-    options: crate::ReadOptions,
+    options: traces_model::doctor::ReadOptions,
 ) -> Result<crate::Trace, TraceError> {
     let (mut examiner, mut hash) = (Examiner::new(options), InputHash::default());
     let (probe, findings) = pile_of(&input::path(pod), &mut examiner, &mut hash)?.sorted();
@@ -116,7 +117,7 @@ fn pile_of(path: &Path, examiner: &mut Examiner, hash: &mut InputHash) -> Result
 /// If a file cannot be read, is not YAML, or has a key twice in one map.
 pub fn documents(path: &Path) -> Result<Vec<(String, Spot)>, TraceError> {
     let mut all = Vec::new();
-    let examiner = &mut Examiner::new(crate::ReadOptions::default());
+    let examiner = &mut Examiner::new(traces_model::doctor::ReadOptions::default());
     for (_, path) in input::documents(path, Reach::Recursive, examiner)? {
         let file = InputFile::read(&path)?;
         for document in parse(&file)? {

@@ -9,15 +9,14 @@ use std::collections::BTreeMap;
 use cell::kube::{Amounts, NODE_NAME_FIELD, Node, Taint, ZONE};
 use cell::{Bytes, Capacity, GPU_DEVICE_COUNT_MAX, Machine, MilliCpu};
 use k8s_openapi::api::core::v1 as core;
+use traces_model::doctor::Examiner;
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
 
 use super::fault::{Fault, each};
 use super::gpu_share;
 use super::pod::{amounts, taint_effect};
 use super::quantity;
-use crate::doctor::Examiner;
-
-use crate::finding::FindingKind;
-use crate::input::Place;
 
 /// Extended resources that count whole GPUs.
 pub(super) const GPUS: [&str; 2] = ["nvidia.com/gpu", "amd.com/gpu"];

@@ -7,6 +7,8 @@ use k8s_openapi::api::scheduling::v1 as scheduling;
 use k8s_openapi::api::{core::v1 as core, node::v1 as runtime, policy::v1 as policy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::DeserializeOwned;
+use traces_model::error::quoted;
+use traces_model::place::Place;
 
 use super::admission::{RuntimeClass, default_requests};
 use super::budget::Budget;
@@ -20,8 +22,6 @@ use super::spelling::nearest;
 use super::tree::Spot;
 use super::typed::{self, Unknown};
 use super::{custom, resize, volume, workload};
-use crate::error::quoted;
-use crate::input::Place;
 
 /// Annotation of a pod that a kubelet runs by itself, and of which the API server has only a
 /// mirror.

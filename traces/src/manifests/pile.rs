@@ -7,14 +7,15 @@
 
 use std::collections::BTreeMap;
 
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+
 use super::dump::{Dump, Identity, Object, Origin};
 use super::fault::Fault;
 use super::kind::Kind;
 use super::told::GroupedFindings;
 use super::tree::{Spot, digest};
-use crate::error::TraceError;
-use crate::finding::FindingKind;
-use crate::input::Place;
 
 /// Objects in the order of reading.
 #[derive(Debug, Default)]

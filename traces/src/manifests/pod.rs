@@ -16,12 +16,12 @@ use cell::kube::{
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use traces_model::error::quoted;
 
 use super::fault::{Fault, each};
 use super::gpu_share::Annotated;
 use super::quantity;
 use super::selector::{label_selector, merge_label_keys, node_term};
-use crate::error::quoted;
 
 /// The names of schedulers that are known to be kube-scheduler. The last is that of `deploy/kubernetes/scheduler.yaml`.
 const STOCK_SCHEDULERS: [&str; 3] = ["", "default-scheduler", "fauxmaster"];

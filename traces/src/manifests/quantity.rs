@@ -11,8 +11,9 @@
 //! Only the first eighteen significant digits are multiplied out. Of the others it matters only
 //! whether they are all zero: if not, the result is rounded up.
 
+use traces_model::error::quoted;
+
 use super::fault::Fault;
-use crate::error::quoted;
 
 /// End of the range of amounts, exclusive: the scheduler's scores are exact below it.
 pub(super) const AMOUNT_END: i64 = 1 << 53;

@@ -6,9 +6,9 @@ use cell::kube::{
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use traces_model::error::quoted;
 
 use super::fault::{Fault, each};
-use crate::error::quoted;
 
 /// Reads a label selector. Keys and values must be valid for labels, and the operators Gt and Lt
 /// are refused.

@@ -4,6 +4,11 @@
 //! named lists that kube-scheduler-simulator exports. Anything that is not an object is an error.
 //! Objects of kinds that are not read are counted by kind.
 
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+
 use super::dump::Object;
 use super::fault::Fault;
 use super::kind::{Kind, KindLookup};
@@ -11,10 +16,7 @@ use super::objects::{Reading, identity, is_admitted, missing, other_hook};
 use super::pile::Pile;
 use super::tree::{Spot, Tree};
 use super::{assemble, eviction, row};
-use crate::doctor::Examiner;
-use crate::error::{TraceError, quoted};
-use crate::finding::FindingKind;
-use crate::input::{InputFile, Place};
+use crate::input::InputFile;
 
 /// Files of a Helm chart beside its templates.
 const CHART: [&str; 2] = ["Chart.yaml", "values.yaml"];

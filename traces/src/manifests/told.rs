@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::doctor::Examiner;
-use crate::finding::FindingKind;
-use crate::input::Place;
+use traces_model::doctor::Examiner;
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
 
 /// Maximum number of findings named in an example. Our guess at what still reads well.
 const NAMED_MAX: usize = 5;

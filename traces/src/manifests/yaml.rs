@@ -19,9 +19,9 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::options::{DuplicateKeyPolicy, NonFiniteFloatPolicy};
 use serde_saphyr::{Spanned, UserMessageFormatter};
+use traces_model::error::odd_blank;
 
 use super::tree::{Spot, Tree};
-use crate::input::odd_blank;
 
 /// Maximum depth of a document. The deepest known object, a CustomResourceDefinition, stays below
 /// 100.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::error::{TraceError, quoted};
+use traces_model::place::Place;
+
 use super::Table;
 use super::schema::words;
 use super::units::Kind;
-use crate::ReadOptions;
-use crate::doctor::Examiner;
-use crate::error::{TraceError, quoted};
-use crate::input::Place;
 use crate::records::{KNOWN_NAME_BYTES_MAX, plain};
 
 /// Most values that a message lists, and most that are collected of one column.

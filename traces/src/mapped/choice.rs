@@ -1,10 +1,12 @@
 //! The parts of `--columns`, and which table each part is about.
 
+use traces_model::doctor::ReadOptions;
+use traces_model::error::TraceError;
+
 use super::schema::Schema;
-use crate::error::TraceError;
+use crate::Reading;
 use crate::records::plain;
 use crate::source::Source;
-use crate::{ReadOptions, Reading};
 
 /// What every table takes besides its fields: `sheet=NAME` and `where=COLUMN:VALUE`.
 pub(super) const SHEET: &str = "sheet";

@@ -2,10 +2,11 @@
 
 use std::cmp::Ordering;
 
+use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+
 use super::units::DateOrder;
-use crate::ReadOptions;
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
 
 /// Ends the error about a date that needs its order.
 pub(super) const NEEDS_ORDER: &str = "for day first, or :mdy for month first";

@@ -6,9 +6,10 @@ mod values;
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
+use traces_model::error::TraceError;
+
 use super::schema::{Field, KnownLayout};
 use super::units::{self, DateOrder, Kind, Unit};
-use crate::error::TraceError;
 use crate::records::{Records, Value};
 
 /// The unit of a spreadsheet's day numbers.

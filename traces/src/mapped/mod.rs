@@ -26,10 +26,12 @@ pub(crate) use self::choice::{Choice, SIDE_TABLES};
 pub(crate) use self::date_order::{needs_order, with_date_order};
 use self::mapping::Mapping;
 pub(crate) use self::schema::{Field, KnownLayout, Schema, is_known, words};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+
 use self::totals::Totals;
 use self::units::DateOrder;
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::{TraceError, quoted};
 use crate::input::InputFile;
 use crate::records::{Layout, Records, Rows, plain};
 

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{History, HistoryOptions};
+use traces_model::doctor::ReadOptions;
+use traces_model::error::TraceError;
+use traces_model::history::{History, HistoryOptions};
+
 use crate::internal::{SeriesOptions, TableOptions, read_carbon, read_spot_supply, read_usage};
 use crate::records::FIELD_BYTES_MAX;
 use crate::testing::{folder_with, message, notes, workbook};
-use crate::{ReadOptions, TraceError};
 
 /// One kind of table. The texts have two rows each, and all mean the same as `plain`.
 struct Sample {

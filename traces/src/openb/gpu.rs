@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::{
     Constraint, GPU_DEVICE, GPU_DEVICE_COUNT_MAX, GpuRequest, MilliGpu, Predicate, Strength,
 };
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
 
 use super::{GPU_COUNT, GPU_MODEL, Oddity, POD_GPU_MILLI, POD_GPU_SPEC, read_amount};
-use crate::doctor::FindingKind;
-use crate::error::{TraceError, quoted};
 use crate::table::Row;
 
 /// Types of the nodes' GPUs. Types that differ only in letter case are the same; the first node

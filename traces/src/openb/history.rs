@@ -11,12 +11,14 @@
 //!
 //! Trap: the `multigpu` lists have no times.
 
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::{ActEnd, Arrival, History, HistoryOptions};
+use traces_model::submissions::{Run, Submission, Submissions};
+
 use super::{Lists, Models, Oddity, USER, open_pods, read_nodes, read_pods};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
-use crate::history::{ActEnd, Arrival, History, HistoryOptions};
 use crate::input::InputHash;
-use crate::submissions::{Run, Submission, Submissions};
 use crate::table::{Row, Table};
 
 /// Columns of a pod list with times. The first seven say what a pod asks for.
@@ -153,8 +155,9 @@ impl Times {
 
 #[cfg(test)]
 mod tests {
+    use traces_model::history::{Act, Outside, What};
+
     use super::*;
-    use crate::history::{Act, Outside, What};
     use crate::testing::{LENIENT, STRICT, history_of, work_us};
 
     const SECOND: u64 = 1_000_000;

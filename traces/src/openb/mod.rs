@@ -29,8 +29,10 @@ use cell::{
 
 use self::gpu::Models;
 pub(crate) use self::history::history;
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::{TraceError, quoted};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+
 use crate::format::Reader;
 use crate::input::{InputFile, InputHash};
 use crate::jobs::machines::of_cluster;

@@ -1,10 +1,11 @@
 //! Tests of the reader: wrong values in each column, and the real lists.
 
 use cell::{GpuRequest, MilliGpu};
+use traces_model::doctor::ReadOptions;
 
 use super::*;
 use crate::testing::{LENIENT, STRICT, folder_with, message};
-use crate::{ReadOptions, Trace, Workload, load};
+use crate::{Trace, Workload, load};
 
 const NODES: &str = "sn,cpu_milli,memory_mib,gpu,model\nn0,32000,1024,0,\nn1,8000,2048,2,T4\n";
 const POD_HEADER: &str = "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,qos,pod_phase,\
@@ -27,7 +28,7 @@ fn nodes_are_machines_and_pods_jobs_of_one_task() {
     let trace =
         load_pod("p1,6000,12288,1,460,V100M16|T4|T4,Burstable,Pending,5,9,", STRICT).unwrap();
     assert_eq!(trace.workload, Workload::All);
-    assert!(!trace.doctor.findings.iter().any(crate::Finding::is_count));
+    assert!(!trace.doctor.findings.iter().any(traces_model::doctor::Finding::is_count));
     let [plain, with_gpus] = &trace.cell.machines[..] else { panic!("two nodes") };
     assert!(plain.attributes.is_empty());
     assert_eq!(with_gpus.attributes[GPU_MODEL], "T4");
@@ -249,7 +250,7 @@ fn openb_has_the_numbers_of_its_readme() {
     assert_eq!(of_priority(200), 4647 + 7);
     assert_eq!(of_priority(100), 3398);
     assert_eq!(of_priority(116), 100);
-    assert!(!trace.doctor.findings.iter().any(crate::Finding::is_count));
+    assert!(!trace.doctor.findings.iter().any(traces_model::doctor::Finding::is_count));
     // 5764 of the 8152 pods have no GPU type; 33 % of the 7064 pods with GPUs have one.
     let constrained = lists("gpuspec33").cell;
     let count = constrained.jobs.iter().filter(|job| !job.constraints.is_empty()).count();

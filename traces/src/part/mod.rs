@@ -10,10 +10,11 @@ mod over_time;
 use std::collections::BTreeMap;
 
 use cell::{Cell, Host, Job, Machine, MachineId, Task, TaskState};
+use traces_model::error::TraceError;
 
+use crate::Trace;
 use crate::scaled::scatter;
 use crate::source::Source;
-use crate::{Trace, TraceError};
 
 pub(crate) use over_time::draw as draw_over_time;
 
@@ -132,9 +133,11 @@ fn lot(seed: u64, kind: usize, index: usize) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use traces_model::doctor::ReadOptions;
+    use traces_model::history::{Arrival, History, HistoryOptions, Life, What};
+
     use super::*;
-    use crate::history::{Arrival, History, HistoryOptions, Life, What};
-    use crate::{ReadOptions, load};
+    use crate::load;
 
     fn part(source: &str) -> Cell {
         load(source, ReadOptions::default()).unwrap().cell

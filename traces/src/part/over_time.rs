@@ -1,15 +1,15 @@
 //! A random part of a cell over time, for replays.
 
 use cell::{Cell, Job};
+use traces_model::history::{Decision, DecisionKind, History, Life, Outside, TaskNumber, What};
 
 use super::Part;
-use crate::history::{BatchLog, Decision, DecisionKind, History, Life, Outside, TaskNumber, What};
 
 /// Draws the part with these machines. All versions of a task stay together.
 ///
 /// The history must have been read without following parents: a job and its controller are rarely
 /// kept together, so that its tasks have to come at their recorded times.
-pub(crate) fn draw(history: History, machine_count: usize, seed: u64) -> History {
+pub(crate) fn draw(mut history: History, machine_count: usize, seed: u64) -> History {
     let part = Part::new(&history.cell.machines, machine_count, seed);
     let first_of = history.first_versions();
     let mut new_numbers: Vec<Option<TaskNumber>> = Vec::with_capacity(first_of.len());
@@ -63,14 +63,12 @@ pub(crate) fn draw(history: History, machine_count: usize, seed: u64) -> History
         };
         Some(Decision { task: task(decision.task)?, kind, ..*decision })
     };
-    History {
-        decisions: history.decisions.iter().filter_map(decided).collect(),
-        log: BatchLog { starts: Default::default(), ..history.log },
-        first_numbers: History::count(&cell),
-        cell,
-        lives,
-        outside,
-        absent: history.absent.iter().filter_map(|&id| machine(id)).collect(),
-        ..history
-    }
+    history.decisions = history.decisions.iter().filter_map(decided).collect();
+    history.log.starts = Default::default();
+    history.absent = history.absent.iter().filter_map(|&id| machine(id)).collect();
+    history.cell = cell;
+    history.lives = lives;
+    history.outside = outside;
+    history.renumber();
+    history
 }

@@ -1,7 +1,8 @@
 //! Rows that a reader has made of a file which is no table.
 
+use traces_model::error::TraceError;
+
 use super::{Rows, Value};
-use crate::error::TraceError;
 
 /// The fields of one row, in the order of the columns.
 #[derive(Default)]

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Tree};
+use traces_model::error::{TraceError, one_line};
 
 use super::{LIST_SEPARATOR, Rows, Value};
-use crate::error::{TraceError, one_line};
 use crate::input::{InputFile, Text};
 
 /// Most columns. Our own limit: more mean that the keys are data.

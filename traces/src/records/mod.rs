@@ -15,9 +15,11 @@ use std::collections::BTreeSet;
 
 pub(crate) use self::converted::{Converted, ConvertedRow};
 pub(crate) use self::json::parse as parse_json;
-use crate::doctor::Examiner;
-use crate::error::{TraceError, quoted};
-use crate::input::{InputFile, Place};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::place::Place;
+
+use crate::input::InputFile;
 use crate::table::{AnyTable, is_missing};
 
 pub(crate) const LIST_SEPARATOR: char = '\u{1f}';
@@ -131,7 +133,7 @@ pub(crate) trait Rows {
 }
 
 /// Most rows of a table. Our own limit, that of the tasks in a history.
-const ROW_COUNT_MAX: u64 = crate::submissions::TASK_COUNT_MAX;
+const ROW_COUNT_MAX: u64 = traces_model::submissions::TASK_COUNT_MAX;
 
 /// Most bytes of a field that is read. Our own limit, which holds a list of 100,000 dependencies.
 pub(crate) const FIELD_BYTES_MAX: usize = 1 << 20;

@@ -9,9 +9,9 @@ use parquet::data_type::DataType;
 use parquet::errors::ParquetError;
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use parquet::schema::types::ColumnDescriptor;
+use traces_model::error::{TraceError, one_line};
 
 use super::{LIST_SEPARATOR, Rows, Value, arrow_schema};
-use crate::error::{TraceError, one_line};
 use crate::input::InputFile;
 
 const BATCH_ROW_COUNT: usize = 4096;

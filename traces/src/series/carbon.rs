@@ -1,11 +1,11 @@
 //! The table of `--carbon`: which of its columns is the intensity, and in which unit.
 
 use cell::cost::Series;
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::history::History;
 
 use super::{SeriesOptions, TIME_FIELD, clock, read_samples, series_of, value_columns};
-use crate::doctor::Examiner;
-use crate::error::{TraceError, quoted};
-use crate::history::History;
 use crate::input::{self, InputFile};
 use crate::mapped::units::Kind;
 use crate::mapped::{Field, Opening, Schema, Table, pasteable, with_date_order, words};

@@ -3,9 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use traces_model::error::{TraceError, quoted};
+use traces_model::history::History;
+
 use super::{Samples, SeriesOptions};
-use crate::error::{TraceError, quoted};
-use crate::history::History;
 use crate::input::InputFile;
 use crate::jobs::DATE_US_MIN;
 use crate::mapped::{look_like_day_numbers, units};

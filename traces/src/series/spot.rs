@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::cost::Series;
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::history::History;
 
 use super::{NamedColumn, SCHEMA, SeriesOptions, read_numbers, value_columns};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::{TraceError, quoted};
-use crate::history::History;
 use crate::mapped::{Choice, Table, listed, pasteable};
 use crate::records::plain;
 use crate::remarks::Remarks;

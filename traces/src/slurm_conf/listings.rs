@@ -2,8 +2,10 @@
 //!
 //! Source: sinfo(1), scontrol(1).
 
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+
 use crate::gres;
 use crate::input::InputFile;
 use crate::jobs::machine_table::{CPU, GRES, NAME, PARTITION, RAM};

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::expand_host_list;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
+use traces_model::error::TraceError;
+use traces_model::place::Place;
 
 use super::Pairs;
-use crate::error::TraceError;
-use crate::input::Place;
 use crate::jobs::machines::{COUNT_MAX, gpus_of_a_node, join_partition};
 use crate::jobs::{features, gpu_types};
 

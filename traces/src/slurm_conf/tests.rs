@@ -1,7 +1,8 @@
 //! `slurm.conf` as sites write it.
 
+use traces_model::history::History;
+
 use super::*;
-use crate::history::History;
 use crate::testing::{STRICT, history_of, notes};
 
 const JOBS: &str =

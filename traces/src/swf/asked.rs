@@ -1,10 +1,10 @@
 //! Memory and partitions, which constrain placement only if `--columns` names their fields.
 
 use cell::{Bytes, Machine};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
 
 use super::{COLUMNS, Line, MEMORY, PARTITION};
-use crate::doctor::Examiner;
-use crate::error::TraceError;
 use crate::input::InputFile;
 use crate::jobs::machines::Partitions;
 use crate::mapped::Choice;

@@ -30,17 +30,19 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use cell::{Capacity, Job, Machine, MilliCpu, Priority, Resources, Unstated, UserId};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::{ActEnd, Arrival, History, Start, TaskNumber};
+use traces_model::place::Place;
+use traces_model::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
 
 use self::asked::Asked;
 use self::header::Size;
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
 use crate::format::Reader;
-use crate::history::{ActEnd, Arrival, History, Start, TaskNumber};
-use crate::input::{InputFile, Place, Text};
+use crate::input::{InputFile, Text};
 use crate::jobs::machines::{self, Partitions, Room};
 use crate::reading::MachineForm;
-use crate::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
 use crate::table::{Header, Row, Table};
 
 const COLUMNS: &[&str] = &[
@@ -175,12 +177,10 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let mut history = log.submissions.finish(source.given)?;
     let said = history.log.set_starts(log.starts, log.ran_count);
     said.into_iter().for_each(|it| reader.examiner.tell(&file.label, it));
-    Ok(History {
-        gangs: true,
-        nodes: nodes.into(),
-        requested_us: log.requested_us.into(),
-        ..history
-    })
+    history.gangs = true;
+    history.nodes = nodes.into();
+    history.requested_us = log.requested_us.into();
+    Ok(history)
 }
 
 fn pool_of(nodes: &[Machine]) -> Machine {
@@ -392,7 +392,7 @@ impl Log {
                 format!("job {number}")
             });
         } else {
-            let start = Start { job: number.into(), at_us: submitted_us + waited_us, waited_us };
+            let start = Start::new(number.into(), submitted_us + waited_us, waited_us);
             self.starts.extend(line.waited_us.map(|_| start));
             self.ran_count += 1;
         }

@@ -1,10 +1,9 @@
 //! Tests of the reader: what each field of a line does, and the real logs.
 
 use cell::Band;
+use traces_model::history::{Act, HistoryOptions, Outside, What};
 
 use super::*;
-use crate::history::HistoryOptions;
-use crate::history::{Act, Outside, What};
 use crate::testing::{LENIENT, STRICT, history_of, history_until, work_us};
 
 const HEADER: &str = "; Version: 2.2\n; MaxNodes: 4\n; MaxProcs: 8\n;\n";

@@ -4,12 +4,15 @@ use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 
+use traces_model::doctor::{Examiner, Tally};
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+
 use super::notation::{Notation, Signs, grouped_fraction};
 use super::record::Record;
 use super::{HEADER_LINE_MAX, value};
-use crate::doctor::{Examiner, FindingKind, Tally};
-use crate::error::{TraceError, quoted};
-use crate::input::{InputFile, Place, Text};
+use crate::input::{InputFile, Text};
 use crate::records::{FIELD_BYTES_MAX, KNOWN_NAME_BYTES_MAX, Layout, Rows, Value, plain, too_long};
 
 /// Separators in the order in which they are tried. Slurm's is `|`.

@@ -18,10 +18,12 @@ use std::borrow::Cow;
 use std::io::Read;
 use std::str::{self, FromStr};
 
-use crate::doctor::Examiner;
-use crate::error::{TraceError, quoted};
-use crate::finding::FindingKind;
-use crate::input::{InputFile, PIECE_BYTES, Place, Text};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::place::Place;
+
+use crate::input::{InputFile, PIECE_BYTES, Text};
 pub(crate) use any::AnyTable;
 use record::{DELIMITERS, OpenQuote, Record};
 pub(crate) use value::is_missing;
@@ -111,7 +113,7 @@ impl<'a> Table<'a> {
         };
         match read {
             Ok(length) => self.rest = (length > 0).then_some(rest),
-            Err(error) => self.broken_off = Some(crate::error::one_line(&error.to_string())),
+            Err(error) => self.broken_off = Some(traces_model::error::one_line(&error.to_string())),
         }
     }
 

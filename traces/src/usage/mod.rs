@@ -1,11 +1,5 @@
-//! Usage over time, for any workload.
-//!
-//! - `curves`: usage as step functions, which tasks can share.
-//! - `job_peaks`: the peaks of a job in the past, for policies that learn.
-//! - `table`: reads the table of `--usage`.
+//! Tables of usage over time. `table` reads the table of `--usage`, for any workload.
 
-pub(crate) mod curves;
-pub(crate) mod job_peaks;
 pub(crate) mod table;
 
 use std::fs;

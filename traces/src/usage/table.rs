@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::curves::{Curves, TaskRange, UsageStep};
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::{TraceError, quoted};
-use crate::events::Usage;
-use crate::history::History;
-use crate::input::{self, InputFile, InputHash, Place};
+use traces_model::doctor::Examiner;
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+use traces_model::history::History;
+use traces_model::place::Place;
+use traces_model::usage::Usage;
+use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
+
+use crate::input::{self, InputFile, InputHash};
 use crate::jobs::DATE_US_MIN;
 use crate::mapped::mapping::Mapping;
 use crate::mapped::units::Kind;
@@ -147,7 +150,7 @@ fn read_step(
 impl<'h> Subjects<'h> {
     fn of(history: &'h History) -> Self {
         let mut jobs: BTreeMap<&str, Subject> = BTreeMap::new();
-        for (job, &first) in history.cell.jobs.iter().zip(&history.first_numbers) {
+        for (job, &first) in history.cell.jobs.iter().zip(history.first_numbers()) {
             let Some(life) = history.lives.get(first as usize).filter(|_| !job.tasks.is_empty())
             else {
                 continue;

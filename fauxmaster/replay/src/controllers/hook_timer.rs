@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cell::{JobId, MachineId};
 use serde::{Deserialize, Serialize};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Action, Controller, Prospect, Refused, Saved, Wake};
 use crate::kernel::Kernel;

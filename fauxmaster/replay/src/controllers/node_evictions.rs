@@ -8,7 +8,7 @@ use cell::MachineId;
 use cell::internal::RecordedNode;
 use cell::kube::{Taint, TaintEffect};
 use scheduler::kube::taint_toleration::tolerates;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Action, Controller, Refused, Saved, Wake};
 use crate::kernel::Kernel;

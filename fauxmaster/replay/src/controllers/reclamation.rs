@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use cell::MachineId;
 use cell::live::estimate::{Estimator, is_due, victim};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Action, Controller, Saved, Wake};
 use crate::accounts::Accounts;

@@ -5,7 +5,7 @@
 
 use cell::Band;
 use serde::Serialize;
-use traces::sample::ByBand;
+use traces_model::sample::ByBand;
 
 /// A trace over time in figures.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use cell::Band;
-use traces::events::{Kinship, TaskEvent, TaskKey, TimeUs, priority};
-use traces::sample::Share;
+use traces_model::events::TaskEvent;
+use traces_model::keys::{TaskKey, TimeUs};
+use traces_model::kinship::Kinship;
+use traces_model::scale::{Share, priority};
 
 use super::description::{Correlations, Families, HeavyTails, Repetition, RunLengths, Sizes};
 use super::runs::Run;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use traces::events::{MachineEvent, MachineEventKind, TimeUs};
+use traces_model::events::{MachineEvent, MachineEventKind};
+use traces_model::keys::TimeUs;
 
 use super::description::MachineFigures;
 use super::statistics::{nearest_rank, ratio};

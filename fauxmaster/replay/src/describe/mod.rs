@@ -1,7 +1,7 @@
 //! Describes a trace over time in figures, so that a real trace and a synthetic one can be held side
 //! by side.
 //!
-//! In: the events of a trace, as [`traces::follow_with_kinship`] passes them on, and how its jobs are
+//! In: the events of a trace, as `traces::follow_with_kinship` passes them on, and how its jobs are
 //! related. Out: a [`Description`]: how jobs arrive, how large they are, how long they run, and what
 //! they have in common. Rows are taken as they stand. "The beginning" is that of the trace; what was
 //! there before is counted by itself and arrives at no time.
@@ -25,8 +25,11 @@ mod statistics;
 use std::collections::BTreeMap;
 
 use cell::Band;
-use traces::events::{BEGIN_US, Event, Kinship, TaskEvent, TimeUs, priority};
-use traces::sample::{ByBand, Share};
+use traces_model::events::{BEGIN_US, Event, TaskEvent};
+use traces_model::keys::TimeUs;
+use traces_model::kinship::Kinship;
+use traces_model::sample::ByBand;
+use traces_model::scale::{Share, priority};
 
 use self::counts::Counts;
 pub use self::description::{

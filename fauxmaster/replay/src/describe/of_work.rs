@@ -4,8 +4,10 @@
 use std::collections::VecDeque;
 
 use scheduler::{Accounting, Policy};
-use traces::events::{BEGIN_US, Event, Happened, Kinship, MachineEvent, TimeUs, machine_events};
-use traces::history::{Arrival, History};
+use traces_model::events::{BEGIN_US, Event, Happened, MachineEvent, machine_events};
+use traces_model::history::{Arrival, History};
+use traces_model::keys::TimeUs;
+use traces_model::kinship::Kinship;
 
 use super::{Description, Observed};
 use crate::options::Options;

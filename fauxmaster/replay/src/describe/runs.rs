@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use cell::Band;
-use traces::events::{BEGIN_US, TaskEvent, TaskEventKind, TaskKey, TimeUs, priority};
-use traces::sample::{ByBand, Share};
+use traces_model::events::{BEGIN_US, TaskEvent, TaskEventKind};
+use traces_model::keys::{TaskKey, TimeUs};
+use traces_model::sample::ByBand;
+use traces_model::scale::{Share, priority};
 
 use super::description::RunQuantiles;
 use crate::waits::Waits;

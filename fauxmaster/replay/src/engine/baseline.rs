@@ -7,8 +7,8 @@
 //! on in a copy of the history that has them.
 
 use scheduler::internal::{CountRule, LimitRule};
-use traces::events::Happened;
-use traces::history::History;
+use traces_model::events::Happened;
+use traces_model::history::History;
 
 use super::stretches::{Replay, Stretches};
 use crate::failure::Failure;

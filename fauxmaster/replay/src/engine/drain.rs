@@ -1,6 +1,6 @@
 //! Decides when a drain is over: when nothing arrives any more, and no finite task runs or can start.
 
-use traces::history::What;
+use traces_model::history::What;
 
 use crate::controllers::{Controller, Prospect};
 use crate::kernel::Kernel;

@@ -2,7 +2,7 @@
 
 use cell::{Bytes, MilliCpu};
 use serde::{Deserialize, Serialize};
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use super::released::StoredPaused;
 use crate::controllers::{self, Refused};

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use scheduler::internal::{self, Lease, SavedSerial, SavedShared};
 use scheduler::own::view::FinishedJob;
 use serde::Deserialize;
-use traces::history::TaskNumber;
-use traces::sample::EventCounts;
+use traces_model::history::TaskNumber;
+use traces_model::sample::EventCounts;
 
 use super::paused::Paused;
 use crate::controllers::{self, Refused};

@@ -3,7 +3,7 @@
 
 use cell::Cell;
 use scheduler::PassOptions;
-use traces::history::History;
+use traces_model::history::History;
 
 use super::paused::Paused;
 use super::{End, Engine};

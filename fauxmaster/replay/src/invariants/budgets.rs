@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::{Event, TaskEvent};

@@ -4,7 +4,7 @@
 //! checked, and only for the resources that the new task asks for.
 
 use cell::{Bytes, MilliCpu, Resources};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::{Event, TaskEvent};

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::Machine;
 use scheduler::ClusterAutoscaler;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::Event;

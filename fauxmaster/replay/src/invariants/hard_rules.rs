@@ -4,7 +4,7 @@
 
 use cell::kube::PODS_DEFAULT;
 use cell::{DomainKind, MachineId};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::{Event, TaskEvent};

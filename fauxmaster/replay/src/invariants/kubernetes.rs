@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use cell::MachineId;
 use cell::kube::Objects;
 use scheduler::kube::{Cluster, NodeIndex, PodIndex, Profile, framework};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::{Event, TaskEvent};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cell::queue::Rack;
 use cell::{Job, JobId, Machine, MachineId, Resources, TaskId};
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use crate::metrics::event::{Event, TaskEvent};
 use crate::options::Options;

@@ -4,7 +4,7 @@ use cell::cost::Series;
 use cell::queue::Rack;
 use cell::{Band, MachineId};
 use scheduler::ClusterAutoscaler;
-use traces::history::{ActEnd, TaskNumber};
+use traces_model::history::{ActEnd, TaskNumber};
 
 use super::{Input, Invariants};
 use crate::AfterEviction;

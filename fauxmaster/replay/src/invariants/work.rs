@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use cell::JobId;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::{Event, TaskEvent};

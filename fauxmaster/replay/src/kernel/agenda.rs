@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use serde::{Deserialize, Serialize};
-use traces::history::{Outside, TaskNumber, What};
+use traces_model::history::{Outside, TaskNumber, What};
 
 /// The agenda drops its void events when it has at least this many events, and twice as many as after the last time.
 const PRUNED_FROM: usize = 64;

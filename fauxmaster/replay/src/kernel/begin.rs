@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use cell::{Host, MachineId, TaskState};
 use scheduler::{PassOptions, Snapshot};
-use traces::events::TaskEventKind;
-use traces::history::{Arrival, TaskNumber};
-use traces::sample::EventCounts;
+use traces_model::events::TaskEventKind;
+use traces_model::history::{Arrival, TaskNumber};
+use traces_model::sample::EventCounts;
 
 use super::agenda::Agenda;
 use super::books::Books;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::queue::Rack;
 use cell::{Bytes, DomainKind, Job, JobId, MachineId, MilliCpu, Resources, TaskId};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::Kernel;
 use super::command::{BoundTask, NewLimit, Place, Refusal};

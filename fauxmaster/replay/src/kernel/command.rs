@@ -4,7 +4,7 @@ use std::fmt;
 
 use cell::MachineId;
 use scheduler::Placement;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::work::{JobSize, Speed};
 use crate::records::{EndCause, ReturnCause};

@@ -44,8 +44,8 @@ use cell::{JobId, MachineId, TaskId};
 use scheduler::own::view::FinishedJob;
 use scheduler::{Session, Snapshot};
 use serde::{Deserialize, Serialize};
-use traces::history::{TaskNumber, What};
-use traces::sample::EventCounts;
+use traces_model::history::{TaskNumber, What};
+use traces_model::sample::EventCounts;
 
 use self::agenda::{Agenda, Entry, EventKind, ExpectedEvent, Item, Moment, Timer};
 use self::books::Books;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use scheduler::internal::SavedDispatch;
 use scheduler::{PassOptions, Slot, Snapshot};
-use traces::events::TaskEventKind;
-use traces::history::TaskNumber;
+use traces_model::events::TaskEventKind;
+use traces_model::history::TaskNumber;
 
 use super::agenda::{Agenda, next_multiple};
 use super::saved::{Numbering, SavedKernel, SavedScheduler, SavedTask, SavedWork, Stranded};

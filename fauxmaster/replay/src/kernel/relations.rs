@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use traces::history::{Arrival, History, TaskNumber};
+use traces_model::history::{Arrival, History, TaskNumber};
 
 use super::Setup;
 use super::tasks::{Phase, Tasks};

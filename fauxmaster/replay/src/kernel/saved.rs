@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use cell::{MachineId, TaskId};
 use scheduler::internal::{self, SavedSerial, SavedShared};
 use serde::{Deserialize, Serialize};
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use super::Record;
 use super::agenda::ExpectedEvent;

@@ -10,9 +10,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use cell::{Cell, JobId, TaskId};
 use scheduler::Snapshot;
 use scheduler::internal::{HOUR_S, Services, UsageHistory, Used};
-use traces::events::{TaskKey, Usage};
-use traces::history::History;
-use traces::internal::JobPeaks;
+use traces_model::history::History;
+use traces_model::keys::TaskKey;
+use traces_model::usage::Usage;
+use traces_model::usage::job_peaks::JobPeaks;
 
 use super::Setup;
 use crate::tally::CpuAndMemory;

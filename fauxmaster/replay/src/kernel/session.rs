@@ -7,7 +7,7 @@ use scheduler::internal::{self, Additions};
 use scheduler::own::Hooks;
 use scheduler::queue::{JobQueue, Ticket};
 use scheduler::{PassOptions, Session, Snapshot};
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use super::Setup;
 use super::tasks::{Task, Tasks};

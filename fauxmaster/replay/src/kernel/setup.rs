@@ -6,8 +6,8 @@ use cell::queue::Rack;
 use cell::{JobId, TaskId};
 use scheduler::own::Hooks;
 use scheduler::queue::{Gang, Named, discipline_of};
-use traces::events::Usage;
-use traces::history::{DecisionKind, History, Life, TaskNumber};
+use traces_model::history::{DecisionKind, History, Life, TaskNumber};
+use traces_model::usage::Usage;
 
 use crate::options::Options;
 use crate::scenario::Scenario;

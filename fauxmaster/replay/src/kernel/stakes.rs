@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use cell::TaskId;
 use scheduler::Snapshot;
 use scheduler::internal::{Activity, Setback, Stake, Stakes};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::Setup;
 use super::tasks::{Phase, Task, Tasks};

@@ -5,7 +5,7 @@ use std::ops::{Index, IndexMut};
 use cell::{Band, Host, JobId, MachineId, TaskId, TaskState};
 use optimizer_search::objective::Objective;
 use serde::{Deserialize, Serialize};
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use super::Setup;
 use super::agenda::{EventKind, ExpectedEvent};

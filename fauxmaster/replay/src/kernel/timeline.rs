@@ -6,8 +6,9 @@ use cell::TaskId;
 use scheduler::own::EventKind;
 use scheduler::own::view::{FinishedJob, MachineState, Past, Timeline};
 use scheduler::{Snapshot, mix};
-use traces::events::{TaskEventKind, TaskKey};
-use traces::history::{History, TaskNumber};
+use traces_model::events::TaskEventKind;
+use traces_model::history::{History, TaskNumber};
+use traces_model::keys::TaskKey;
 
 use super::Setup;
 use super::machines::Machines;

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use cell::{MachineId, TaskId};
 use scheduler::internal::{Clearing, JobKey, JobUse, MoveLimits, Size};
 use scheduler::own::{Move, Rental, Resize};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::Kernel;
 use super::tasks::Tasks;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cell::{Band, Cell, MachineId, Resources};
 use scheduler::internal::{JobClass, JobKey, JobUse, Work};
 use serde::{Deserialize, Serialize};
-use traces::history::{ActEnd, TaskNumber};
+use traces_model::history::{ActEnd, TaskNumber};
 
 use crate::harm::Harm;
 use crate::kernel::books::job_log::JobLog;

@@ -1,7 +1,7 @@
 //! What a collector computes its metrics from at the end, and the ways to group them by band.
 
 use cell::{Band, Cell};
-use traces::history::BatchLog;
+use traces_model::history::BatchLog;
 
 use super::Value;
 use super::collectors::Collectors;

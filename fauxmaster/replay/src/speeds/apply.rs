@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cell::{Constraint, Host, JobId, Machine, Predicate, Strength, TaskId, TaskState};
-use traces::history::History;
-use traces::internal::original_job;
-use traces::speeds::WorkUnit;
+use traces_model::history::History;
+use traces_model::keys::original_job;
+use traces_model::speeds::WorkUnit;
 
 use super::classes::Classes;
 use super::{Place, Span, SpeedError, Speeds};

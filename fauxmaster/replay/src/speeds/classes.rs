@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use cell::{JobId, Machine, Resources, TaskId};
 use scheduler::own::view::Profiles;
-use traces::history::History;
-use traces::speeds::{Profile, WorkUnit};
+use traces_model::history::History;
+use traces_model::speeds::{Profile, WorkUnit};
 
 use super::{Place, SPANS, Span, Speeds};
 

@@ -1,6 +1,6 @@
 //! Where a task runs decides how fast it runs: a table by the job's kind, its size, the machine's type and its neighbours.
 //!
-//! In: the rows of [`traces::speeds`], or a function. [`Speeds::apply`] prepares a history, and
+//! In: the rows of [`traces_model::speeds`], or a function. [`Speeds::apply`] prepares a history, and
 //! [`Scenario::speeds`](crate::Scenario::speeds) gives the table to its replay.
 //!
 //! - `classes`: the table, looked up for all tasks of a history. `apply`: what it changes there.
@@ -15,8 +15,8 @@ pub(crate) mod cpu;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use traces::history::History;
-pub use traces::speeds::{Row, Shared, Span};
+use traces_model::history::History;
+pub use traces_model::speeds::{Row, Shared, Span};
 
 use self::classes::Classes;
 
@@ -97,7 +97,7 @@ impl Speeds {
         for (row, &number) in &rows {
             let [kind, of_type] =
                 [&row.kind, &row.machine_type].map(|it| it.as_deref().unwrap_or("*"));
-            traces::speeds::check(number).map_err(|it| {
+            traces_model::speeds::check(number).map_err(|it| {
                 SpeedError(format!("{number} for kind {kind:?} on type {of_type:?} {it}"))
             })?;
         }

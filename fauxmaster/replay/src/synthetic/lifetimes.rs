@@ -6,7 +6,7 @@
 //! empties nor fills up.
 
 use cell::Band;
-use traces::sample::ByBand;
+use traces_model::sample::ByBand;
 
 use crate::draw::Draw;
 use crate::waits::Waits;

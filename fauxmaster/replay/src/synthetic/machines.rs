@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cell::MachineId;
-use traces::history::{History, Outside, What};
+use traces_model::history::{History, Outside, What};
 
 use crate::draw::Draw;
 

@@ -20,8 +20,11 @@ mod spec;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::CowChunks;
-use traces::events::{Kinship, TaskKey};
-use traces::history::{Act, ActEnd, Arrival, Family, History, Life, Outside, TaskNumber, What};
+use traces_model::history::{
+    Act, ActEnd, Arrival, Family, History, Life, Outside, TaskNumber, What,
+};
+use traces_model::keys::TaskKey;
+use traces_model::kinship::Kinship;
 
 use self::arrivals::Arrivals;
 use self::machines::Machines;

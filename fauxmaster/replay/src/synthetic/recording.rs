@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cell::JobId;
-use traces::history::{Arrival, History, Outside, TaskNumber, What};
+use traces_model::history::{Arrival, History, Outside, TaskNumber, What};
 
 use super::lifetimes::Lifetimes;
 use crate::groups::{groups, small, task_of};

@@ -5,9 +5,11 @@
 
 use std::ops::Range;
 
+use traces_model::doctor::{Examiner, Tally};
+use traces_model::error::{TraceError, quoted};
+use traces_model::finding::FindingKind;
+
 use super::columns::{self, Content};
-use crate::doctor::{Examiner, FindingKind, Tally};
-use crate::error::{TraceError, quoted};
 use crate::input::{InputFile, Text};
 use crate::records::{FIELD_BYTES_MAX, Rows, Value, plain, rounded};
 

@@ -5,8 +5,8 @@
 
 use serde::Deserialize;
 use serde_json::Value;
+use traces_model::error::{TraceError, quoted};
 
-use crate::error::{TraceError, quoted};
 use crate::input::InputFile;
 use crate::records::{Converted, ConvertedRow, Rows, parse_json};
 

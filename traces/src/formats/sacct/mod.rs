@@ -10,14 +10,16 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::doctor::{Examiner, FindingKind};
-use crate::error::TraceError;
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::submissions::Run;
+
 use crate::format::{Format, Probe};
 use crate::gres;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, components};
 use crate::mapped::units::Kind;
 use crate::records::rounded;
-use crate::submissions::Run;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     ["sacct", "sacct:[NODES,]JOBS", "the history of a Slurm cluster, from `sacct` and `sinfo`"],

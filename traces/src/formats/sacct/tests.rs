@@ -1,6 +1,7 @@
 //! `sacct` as sites dump it.
 
-use crate::history::{History, What};
+use traces_model::history::{History, What};
+
 use crate::testing::{STRICT, history_of, notes};
 
 const HOUR: &str = "2025-03-03T08:00:00|2025-03-03T08:00:00|2025-03-03T09:00:00";

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::{Eviction, JobRetries};
 use cell::kube::{Affinity, Amounts, Pod, Selector, SpreadConstraint, UnsatisfiableAction};
+use traces_model::error::quoted;
 
 use super::Assembly;
-use crate::error::quoted;
 use crate::manifests::dump::{Controller, Dump, Identity, LivePod, Shape};
 use crate::manifests::eviction::Tolerance;
 use crate::manifests::kind::Kind;

@@ -5,23 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::internal::{RecordedSpec, Recording};
 use cell::kube::{Labels, LivePod, LiveSpec, Objects, Selector, Volume};
 use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState, UserId};
+use traces_model::doctor::Examiner;
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::{Act, Arrival, Decision, History, Life, Outside, What};
+use traces_model::keys::{TaskKey, small};
 
 use super::demand::{Demand, End, path};
 use super::log::Log;
 use super::nodes::{self, Rows};
 use super::pods::{Owner, Spec, selector_of_services};
-use crate::doctor::{Doctor, Examiner};
-use crate::error::TraceError;
-use crate::events::{Kinship, TaskKey};
-use crate::finding::FindingKind;
-use crate::history::{Act, Arrival, BatchLog, Decision, History, Life, Outside, What};
 use crate::manifests::assemble::{entry, namespaces, set_bands};
 use crate::manifests::borg::{InBorg, LabelFacts, in_borg};
 use crate::manifests::dump::Identity;
 use crate::manifests::kind::Kind;
 use crate::manifests::node::{machine, report};
 use crate::manifests::selector::equal_to;
-use crate::submissions::small;
 
 /// What the tasks of a job share.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -182,7 +181,13 @@ impl<'a> Builder<'a> {
             constraints: key.constraints.to_vec(),
             tied_to_machines: key.is_daemon,
             tasks: open.tasks.into(),
-            ..crate::submissions::job_of_alike(name, user, Priority::MAX, 0, Resources::default())
+            ..traces_model::submissions::job_of_alike(
+                name,
+                user,
+                Priority::MAX,
+                0,
+                Resources::default(),
+            )
         });
     }
 
@@ -321,35 +326,18 @@ impl<'a> Builder<'a> {
         cell.kube = Some(Box::new(kube));
         outside.sort_unstable();
         decisions.sort_by_key(|decision| decision.time_us);
-        History {
-            source: String::new(),
-            first_numbers: History::count(&cell),
-            cell,
-            begin_us: log.begin_us,
-            // The last line may be a placement, which needs a moment after it.
-            end_us: log.now_us + 1,
-            lives,
-            acts,
-            outside,
-            families: Vec::new(),
-            absent,
-            kinship: Kinship::default(),
-            usage: None,
-            gangs: false,
-            nodes: Default::default(),
-            decisions: decisions.into(),
-            requested_us: Default::default(),
-            log: BatchLog {
-                origin_us: log.origin_us.unwrap_or(0).max(0).unsigned_abs(),
-                services: services.into(),
-                ..BatchLog::default()
-            },
-            dependencies: BTreeMap::new(),
-            holds_never_ran: false,
-            generator: None,
-            doctor: Doctor::default(),
-            sha256: String::new(),
-        }
+        let mut history = History::new("", cell);
+        history.begin_us = log.begin_us;
+        // The last line may be a placement, which needs a moment after it.
+        history.end_us = log.now_us + 1;
+        history.lives = lives;
+        history.acts = acts;
+        history.outside = outside;
+        history.absent = absent;
+        history.decisions = decisions.into();
+        history.log.origin_us = log.origin_us.unwrap_or(0).max(0).unsigned_abs();
+        history.log.services = services.into();
+        history
     }
 }
 

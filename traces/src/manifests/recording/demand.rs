@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use cell::kube::Pod;
+use traces_model::doctor::Examiner;
+use traces_model::finding::FindingKind;
+use traces_model::history::{Act, DecisionKind};
 
 use super::log::{Log, Since};
 use super::nodes::{Rows, Seat};
 use super::pods::{Fate, Owner, PodLog};
 use super::{NEVER, SECOND_US};
-use crate::doctor::Examiner;
-use crate::finding::FindingKind;
-use crate::history::{Act, DecisionKind};
 
 /// The longest time from the end of a victim to its replacement. A Job backs off for up to ten minutes.
 const REPLACEMENT_US_MAX: u64 = 660 * SECOND_US;

@@ -6,8 +6,8 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
+use traces_model::error::quoted;
 
-use crate::error::quoted;
 use crate::manifests::tree::{Spot, Tree};
 
 /// The version in the first line of a recording. This is unstable.

@@ -6,12 +6,11 @@ use std::rc::Rc;
 use cell::Resources;
 use cell::kube::{Labels, Node, Volume};
 use serde_json::Value;
+use traces_model::place::Place;
 
 use super::fields::{RecordedKind, Redaction};
 use super::lines::spot_of;
-
 use super::pods::{Owner, Spec, text_at};
-use crate::input::Place;
 use crate::manifests::borg::{LabelFacts, in_borg};
 use crate::manifests::dump::{Identity, Object};
 use crate::manifests::fault::Fault;

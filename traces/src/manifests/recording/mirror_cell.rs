@@ -5,6 +5,8 @@ use std::rc::Rc;
 
 use cell::kube::{LivePod, LiveSpec, Objects, Selector, Volume};
 use cell::{Cell, Constraint, Job, JobId, Priority, Resources, Task, TaskId, UserId};
+use traces_model::keys::small;
+use traces_model::submissions::job_of_alike;
 
 use super::mirror::{Mirror, MirroredPod};
 use super::pods::{Owner, Spec, selector_of_services};
@@ -12,7 +14,6 @@ use crate::manifests::assemble::{namespaces, set_bands};
 use crate::manifests::borg::{LabelFacts, in_borg};
 use crate::manifests::node::machine;
 use crate::manifests::selector::equal_to;
-use crate::submissions::{job_of_alike, small};
 
 /// The labels in which the pods of a StatefulSet differ. A pod's other labels stand for its controller's selector.
 const OWN_LABELS: [&str; 3] = [

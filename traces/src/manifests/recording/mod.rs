@@ -2,12 +2,11 @@
 //!
 //! `lines` parses a line, and `log` follows the objects, with `pods` for the life of a pod. `nodes` then makes a row of each
 //! state of a node, `demand` joins victims with their replacements, and `build` makes the history.
-//! `pools` and `daemons` give such a history other nodes. `fields` chooses what a recorder stores.
+//! `pools` gives such a history other nodes. `fields` chooses what a recorder stores.
 //!
 //! `mirror` reads the same fields, but keeps only the present state of a running cluster, and `mirror_cell` makes a cell of it.
 
 mod build;
-pub(crate) mod daemons;
 mod demand;
 pub(crate) mod fields;
 pub(crate) mod lines;
@@ -18,14 +17,15 @@ mod nodes;
 mod pods;
 pub(crate) mod pools;
 
+use traces_model::error::TraceError;
+use traces_model::finding::FindingKind;
+use traces_model::history::History;
+use traces_model::place::Place;
+
 use self::lines::Line;
 use self::log::Log;
 use super::row;
-use crate::error::TraceError;
-use crate::finding::FindingKind;
 use crate::format::{Format, Probe, Reader};
-use crate::history::History;
-use crate::input::Place;
 
 const SECOND_US: u64 = 1_000_000;
 const NEVER: u64 = u64::MAX;

@@ -6,11 +6,11 @@ use std::ops::Range;
 use cell::MachineId;
 use cell::internal::RecordedNode;
 use cell::kube::{HOSTNAME, Node, TaintEffect, Volume};
+use traces_model::history::{Outside, What};
 
 use super::log::{Log, NodeLog};
 use super::pods::Fate;
 use super::{NEVER, SECOND_US};
-use crate::history::{Outside, What};
 use crate::manifests::offered::kept::is_virtual;
 use crate::manifests::offered::pools::keys_read_by;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use cell::kube::{Labels, NodeAffinity, Pod, REGION, Selector, ZONE};
+use traces_model::history::ActEnd;
+use traces_model::place::Place;
 
 use super::log::Since;
-use crate::history::ActEnd;
-use crate::input::Place;
 use crate::manifests::dump::Identity;
 use crate::manifests::fault::Fault;
 use crate::manifests::gpu_share::Annotated;

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use cell::internal::{RecordedNode, Recording};
-use cell::kube::{Amounts, HOSTNAME, Node, Objects};
+use cell::kube::{Amounts, Node, Objects};
 use cell::{Host, Machine, MachineId, TaskState};
+use traces_model::doctor::Examiner;
+use traces_model::history::daemons::{Daemon, rename};
+use traces_model::history::{History, What};
 
-use super::daemons::Daemon;
 use super::{NEVER, nodes};
 use crate::catalogue::Catalogue;
-use crate::doctor::Examiner;
-use crate::history::{History, What};
 use crate::manifests::node::machine;
 use crate::manifests::offered::kept::{is_control_plane, may_run_with_volumes};
 use crate::manifests::offered::keys_of_workload;
@@ -341,15 +341,6 @@ impl Pools<'_> {
         }));
         home
     }
-}
-
-/// Makes a node another host. The drivers of local volumes have labels of their own for a node's name.
-pub(super) fn rename(node: &mut Node, name: &str) {
-    let old_names =
-        [Some(std::mem::replace(&mut node.name, name.to_owned())), node.labels.remove(HOSTNAME)];
-    node.labels
-        .retain(|_, value| value.is_empty() || !old_names.iter().flatten().any(|old| old == value));
-    node.labels.insert(HOSTNAME.to_owned(), name.to_owned());
 }
 
 impl Catalogue {

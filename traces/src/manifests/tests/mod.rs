@@ -9,9 +9,11 @@ mod wrong;
 
 use cell::kube::{Amounts, HostPort, InclusionPolicy, Objects, Operator, PreemptionPolicy};
 use cell::{Cell, Constraint, Host, MachineId, Predicate, Strength, TaskState};
+use traces_model::doctor::ReadOptions;
+use traces_model::finding::FindingKind;
 
 use crate::testing::{LENIENT, STRICT, folder_with, message};
-use crate::{FindingKind, ReadOptions, Trace, load};
+use crate::{Trace, load};
 
 /// Two nodes, each a document.
 const NODES: &str = "\

@@ -3,9 +3,9 @@
 use std::cell::OnceCell;
 
 use cell::Band;
+use traces_model::error::{TraceError, quoted};
 
 use super::{Mapped, Mapping, SERIAL};
-use crate::error::{TraceError, quoted};
 use crate::mapped::units::{DEVICE_WORDS, DateOrder, Kind};
 use crate::mapped::{Choice, Field, Opening, pasteable};
 use crate::records::{Records, Value, plain};

@@ -1,7 +1,8 @@
 //! Reads the values of mapped fields in our units.
 
+use traces_model::error::TraceError;
+
 use super::{Mapped, Mapping, SERIAL};
-use crate::error::TraceError;
 use crate::mapped::date_order::NEEDS_ORDER;
 use crate::mapped::pasteable;
 use crate::mapped::rates::{Marked, PriceMarks};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cell::Band;
 use scheduler::internal::{JobKey, JobKind, JobUse, TaskUse};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;
 use crate::kernel::tasks::Phase;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cell::MachineId;
 use serde::{Deserialize, Serialize};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;
 

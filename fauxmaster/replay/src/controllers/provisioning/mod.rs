@@ -15,7 +15,7 @@ use cell::MachineId;
 use scheduler::ClusterAutoscaler;
 use scheduler::internal::{self, Binding, Fleet, Outlook, Proposal, Situation, WaitingTask};
 use serde::{Deserialize, Serialize};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use self::churn::Churn;
 use super::{Action, Controller, Prospect, Refused, Saved, Wake};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cell::MachineId;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use super::{Runner, running_on};
 use crate::kernel::{Kernel, Setup};

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cell::{JobId, MachineId};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use self::contention::Contention;
 use self::neighbours::{Neighbours, PairFactors};

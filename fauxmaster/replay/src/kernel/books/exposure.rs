@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cell::{Cell, JobId, Machine, MachineId};
-use traces::history::{History, TaskNumber};
+use traces_model::history::{History, TaskNumber};
 
 use crate::kernel::tasks::{Phase, Tasks};
 use crate::metrics::event::Exposure;

@@ -1,7 +1,7 @@
 //! Counts by job that follow from the tasks. Jobs are named by their ids in the trace.
 
 use cell::MachineId;
-use traces::history::{Arrival, History, TaskNumber};
+use traces_model::history::{Arrival, History, TaskNumber};
 
 use crate::kernel::tasks::{Phase, Tasks};
 use crate::metrics::sparse_rows::SparseRows;

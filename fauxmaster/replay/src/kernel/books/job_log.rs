@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cell::{Band, UserId};
 use serde::{Deserialize, Serialize};
-use traces::history::History;
+use traces_model::history::History;
 
 use super::unplaceable::Unplaceable;
 use crate::metrics::collectors::jobs::Outcome;

@@ -1,7 +1,7 @@
 //! The ledger: the waits and attempts of each task are added up for the task and for its job, until these are closed.
 
 use cell::MachineId;
-use traces::history::{Arrival, TaskNumber};
+use traces_model::history::{Arrival, TaskNumber};
 
 use super::exposure::Services;
 use super::job_index::JobIndex;

@@ -20,8 +20,9 @@ mod warnings;
 use std::ops::ControlFlow;
 
 use cell::{Bytes, MachineId, MilliCpu};
-use traces::events::{Happened, TaskEventKind, TaskKey};
-use traces::history::TaskNumber;
+use traces_model::events::{Happened, TaskEventKind};
+use traces_model::history::TaskNumber;
+use traces_model::keys::TaskKey;
 
 use self::exposure::Services;
 use self::job_index::JobIndex;

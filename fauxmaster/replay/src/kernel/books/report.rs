@@ -1,7 +1,7 @@
 //! The end of a replay, and its report.
 
 use scheduler::{Accounting, Ordering, QueueOrder};
-use traces::sample::Pair;
+use traces_model::sample::Pair;
 
 use super::warnings::warnings;
 use crate::kernel::tasks::Phase;

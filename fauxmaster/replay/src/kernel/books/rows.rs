@@ -1,8 +1,8 @@
 //! The rows that an observer gets for its tables. A job in a pool has a row for each processor, if the observer wants that.
 
 use cell::MachineId;
-use traces::events::{Happened, TaskEventKind};
-use traces::history::TaskNumber;
+use traces_model::events::{Happened, TaskEventKind};
+use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;
 use crate::progress::Progress;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cell::{JobId, TaskId};
 use scheduler::Snapshot;
 use serde::{Deserialize, Serialize};
-use traces::history::History;
+use traces_model::history::History;
 
 use crate::accounts::Accounts;
 

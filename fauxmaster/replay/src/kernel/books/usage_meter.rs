@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use cell::MachineId;
-use traces::events::Usage;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
+use traces_model::usage::Usage;
 
 use crate::harm::{Harm, MachineUsage, new_windows};
 use crate::kernel::tasks::Phase;

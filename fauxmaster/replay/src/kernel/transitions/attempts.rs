@@ -1,9 +1,8 @@
 //! The attempts of a task. Every attempt begins and ends here, whatever has placed or stopped the task.
 
 use cell::MachineId;
-use traces::events::TaskEventKind;
-use traces::history::{Act, ActEnd, TaskNumber};
-use traces::internal::RunEnd;
+use traces_model::events::{RunEnd, TaskEventKind};
+use traces_model::history::{Act, ActEnd, TaskNumber};
 
 use crate::kernel::Kernel;
 use crate::kernel::agenda::EventKind;

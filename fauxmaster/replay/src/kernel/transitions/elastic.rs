@@ -2,7 +2,7 @@
 
 use cell::{JobId, MachineId, TaskId};
 use scheduler::Assignment;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;
 use crate::kernel::command::Refusal;

@@ -1,8 +1,8 @@
 //! The life of a task around its attempts: it arrives, waits, is evicted, comes back, is killed, and ends for good.
 
 use cell::MachineId;
-use traces::events::TaskEventKind;
-use traces::history::TaskNumber;
+use traces_model::events::TaskEventKind;
+use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;
 use crate::kernel::agenda::{EventKind, ExpectedEvent};

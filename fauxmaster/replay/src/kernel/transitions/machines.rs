@@ -1,7 +1,7 @@
 //! The transitions of a machine: it joins, leaves or changes its capacity; it is rented, cordoned and returned.
 
 use cell::MachineId;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;
 use crate::kernel::command::BoundTask;

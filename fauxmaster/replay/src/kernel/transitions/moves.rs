@@ -2,8 +2,8 @@
 
 use cell::MachineId;
 use scheduler::{Assignment, Placement};
-use traces::events::TaskEventKind;
-use traces::history::TaskNumber;
+use traces_model::events::TaskEventKind;
+use traces_model::history::TaskNumber;
 
 use crate::kernel::command::Place;
 use crate::kernel::view::Notice;

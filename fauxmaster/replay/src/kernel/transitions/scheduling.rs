@@ -10,8 +10,8 @@ use cell::{MachineId, TaskId};
 use scheduler::Step;
 use scheduler::internal::{Arrival, Dispatched};
 use scheduler::queue::Ticket;
-use traces::events::TaskEventKind;
-use traces::history::{DecisionKind, TaskNumber};
+use traces_model::events::TaskEventKind;
+use traces_model::history::{DecisionKind, TaskNumber};
 
 use crate::kernel::Kernel;
 use crate::kernel::agenda::{Moment, Timer, Turn};

@@ -1,8 +1,8 @@
 //! Changes of a task's size: updates from the trace, reservations, and autoscaling.
 
 use cell::{Bytes, MilliCpu, TaskId};
-use traces::events::TaskEventKind;
-use traces::history::TaskNumber;
+use traces_model::events::TaskEventKind;
+use traces_model::history::TaskNumber;
 
 use crate::accounts::Accounts;
 use crate::kernel::Kernel;

@@ -1,7 +1,7 @@
 //! Changes of a task's speed, and the work that it keeps or loses when it stops.
 
 use cell::MachineId;
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;
 use crate::kernel::work::{JobSize, Speed, WorkCounter};

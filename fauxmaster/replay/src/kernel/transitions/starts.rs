@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cell::{JobId, MachineId};
-use traces::history::TaskNumber;
+use traces_model::history::TaskNumber;
 
 use crate::accounts::Accounts;
 use crate::kernel::Kernel;

@@ -1,7 +1,7 @@
 //! Slack, shortages, load not served and machines: the metrics by which Autopilot (EuroSys '20) is judged.
 
 use serde::{Deserialize, Serialize};
-use traces::sample::Pair;
+use traces_model::sample::Pair;
 
 use super::{Clock, Collector, Event};
 use crate::report::{Report, ratio};

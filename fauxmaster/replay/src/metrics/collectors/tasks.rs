@@ -2,7 +2,7 @@
 
 use cell::Band;
 use serde::{Deserialize, Serialize};
-use traces::history::ActEnd;
+use traces_model::history::ActEnd;
 
 use super::jobs::SLOWDOWN_BOUND_US;
 use super::{Clock, Collector, Collectors, Event, Metric, Scope, TaskEvent, Unit};

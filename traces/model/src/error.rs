@@ -2,8 +2,11 @@
 //! field.
 
 use std::fmt;
+use std::sync::OnceLock;
 
-use crate::FORMATS;
+/// The formats that the message of [`TraceError::UnknownFormat`] lists. That released variant cannot get a field for
+/// them, and only the crate `traces` knows them.
+static KNOWN_FORMATS: OnceLock<String> = OnceLock::new();
 
 /// An error from reading a trace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,12 +81,23 @@ pub enum TraceError {
     },
 }
 
+impl TraceError {
+    /// Returns the error for a source that names none of the `known` formats, which are the same in every call.
+    #[doc(hidden)]
+    pub fn unknown_format<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Self {
+        KNOWN_FORMATS
+            .get_or_init(|| known.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "));
+        Self::UnknownFormat { given: given.to_owned() }
+    }
+}
+
 impl fmt::Display for TraceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let message = match self {
-            Self::UnknownFormat { given } => {
-                format!("unknown trace format in {given:?}; known are {}", known_formats())
-            }
+            Self::UnknownFormat { given } => match KNOWN_FORMATS.get() {
+                Some(known) => format!("unknown trace format in {given:?}; known are {known}"),
+                None => format!("unknown trace format in {given:?}"),
+            },
             Self::BadSource { given, problem } => format!("trace {given:?}: {problem}"),
             Self::Unreadable { file, problem } => format!("{file}: {problem}"),
             Self::BrokenOff { file, line, problem } | Self::Row { file, line, problem } => {
@@ -102,18 +116,13 @@ impl fmt::Display for TraceError {
     }
 }
 
-fn known_formats() -> String {
-    let names: Vec<String> = FORMATS.iter().map(|(name, _)| format!("`{name}`")).collect();
-    names.join(", ")
-}
-
 /// Maximum number of characters of a file's text that a message quotes. Our guess at what still
 /// reads well.
 const QUOTED_CHARS_MAX: usize = 60;
 
 /// Quotes a text from a file: escapes it to one line and cuts it to [`QUOTED_CHARS_MAX`]
 /// characters.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     match text.char_indices().nth(QUOTED_CHARS_MAX) {
         None => format!("{text:?}"),
         Some((at, _)) => format!("{:?}…", &text[..at]),
@@ -121,21 +130,27 @@ pub(crate) fn quoted(text: &str) -> String {
 }
 
 /// Replaces control characters, which file names and parsers' messages may contain, by spaces.
-pub(crate) fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+/// Returns a hint to append to a YAML parser's message about `line`, or an empty text. Text copied
+/// from a web page may contain no-break spaces, which YAML takes for letters; the error then
+/// appears on the same or a later line.
+pub fn odd_blank(text: &str, line: u64) -> String {
+    let count = usize::try_from(line).unwrap_or(usize::MAX);
+    let mut lines = (1..).zip(text.lines()).take(count);
+    match lines.find(|(_, line)| line.contains('\u{a0}')) {
+        None => String::new(),
+        Some((line, _)) => {
+            format!("; line {line} has a no-break space (U+00A0) where YAML wants a plain one")
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_unknown_format_lists_the_known_ones() {
-        let message = TraceError::UnknownFormat { given: "azure:x".to_owned() }.to_string();
-        for (name, _) in FORMATS {
-            assert!(message.contains(&format!("`{name}`")), "{message}");
-        }
-    }
 
     #[test]
     fn quoted_texts_stay_short_and_on_one_line() {

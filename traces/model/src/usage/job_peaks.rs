@@ -6,8 +6,9 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::curves::UsageStep;
-use crate::events::{TaskKey, Usage};
+use crate::keys::TaskKey;
+use crate::usage::Usage;
+use crate::usage::curves::UsageStep;
 
 /// If the tasks of a job have curves of their own, the curves that began last count, up to this number.
 const CURVES_MAX: usize = 16;
@@ -109,7 +110,7 @@ fn mean(mut steps: impl Iterator<Item = UsageStep>) -> Option<UsageStep> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::google_2011::USAGE_WINDOW_US;
+    use crate::usage::WINDOW_US as USAGE_WINDOW_US;
 
     #[test]
     fn a_gap_in_a_table_is_not_filled_from_later_windows() {

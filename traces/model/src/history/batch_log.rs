@@ -8,20 +8,11 @@ use cell::JobId;
 use cell::queue::{Rack, SlurmSettings};
 use serde::{Deserialize, Serialize};
 
-use crate::events::TaskKey;
+use crate::extra_columns::ExtraColumns;
 use crate::history::{Decision, DecisionKind, History};
-use crate::jobs::extra_columns::ExtraColumns;
-use crate::speeds::Profile;
+use crate::keys::{TaskKey, original_job};
+use crate::speeds::{Profile, WorkUnit};
 use crate::usage::curves::TaskRange;
-
-/// Distance between the ids of a job and of its copies. The ids of recorded jobs are far below.
-pub const JOB_IDS: u64 = 1 << 48;
-
-/// Returns the id of the job that one is a copy of, or else its own.
-#[must_use]
-pub const fn original_job(job: u64) -> u64 {
-    job % JOB_IDS
-}
 
 /// The recorded schedule, the accounts and the scheduler's settings. Jobs are named by their ids in the history.
 ///
@@ -42,7 +33,8 @@ pub struct BatchLog {
     pub terms: Arc<BTreeMap<u64, JobTerms>>,
     /// The time and the task of each recorded eviction that cost work, ascending, with that work. No act contains it.
     #[serde(default)]
-    pub(crate) losses: Arc<[(u64, TaskKey, u64)]>,
+    #[doc(hidden)]
+    pub losses: Arc<[(u64, TaskKey, u64)]>,
     /// Whether jobs arrive when they were submitted, also those that then waited for others.
     #[serde(default)]
     pub has_early_submissions: bool,
@@ -57,13 +49,16 @@ pub struct BatchLog {
     pub origin_us: u64,
     /// The ids of the jobs that the trace calls services.
     #[serde(default)]
-    pub(crate) services: Arc<BTreeSet<u64>>,
+    #[doc(hidden)]
+    pub services: Arc<BTreeSet<u64>>,
     /// The rows of a job table that belong to services, if the table has ids.
     #[serde(default)]
-    pub(crate) service_rows: Arc<[ServiceRow]>,
+    #[doc(hidden)]
+    pub service_rows: Arc<[ServiceRow]>,
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
-    pub(crate) bare_rows: Arc<[Range<usize>]>,
+    #[doc(hidden)]
+    pub bare_rows: Arc<[Range<usize>]>,
     /// The extra columns of a job table. A history that is written to a file has none. This is unstable.
     #[doc(hidden)]
     #[serde(skip)]
@@ -72,8 +67,10 @@ pub struct BatchLog {
 
 /// The tasks that one row of a job table adds to its service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ServiceRow {
+pub struct ServiceRow {
+    /// The id in the row.
     pub id: String,
+    /// The tasks of the row.
     pub tasks: TaskRange,
 }
 
@@ -103,6 +100,15 @@ pub struct Start {
     pub waited_us: u64,
 }
 
+impl Start {
+    /// Makes the start of a job at `at_us`, after it has waited for `waited_us`.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn new(job: u64, at_us: u64, waited_us: u64) -> Self {
+        Self { job, at_us, waited_us }
+    }
+}
+
 impl BatchLog {
     /// Returns the recorded start of a job.
     #[must_use]
@@ -118,7 +124,8 @@ impl BatchLog {
     }
 
     /// Whether a stored one is as a reader makes it.
-    pub(crate) fn is_sound(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_sound(&self) -> bool {
         let is_in_range = |it: &Arc<SlurmSettings>| {
             let times = [it.age_ms_max, it.half_life_ms, it.window_ms];
             times.into_iter().chain(it.backfill_every_ms).all(|ms| (1..1 << 60).contains(&ms))
@@ -138,11 +145,8 @@ impl BatchLog {
 
     /// Takes the starts of a log with so many jobs that ran, unless it lacks those of more than a tenth. Our choice.
     /// Returns what to tell the user if it has some and lacks others.
-    pub(crate) fn set_starts(
-        &mut self,
-        mut starts: Vec<Start>,
-        ran_count: usize,
-    ) -> Option<String> {
+    #[doc(hidden)]
+    pub fn set_starts(&mut self, mut starts: Vec<Start>, ran_count: usize) -> Option<String> {
         let (count, is_enough) = (starts.len(), starts.len() * 10 >= ran_count * 9);
         if is_enough {
             starts.sort_unstable_by_key(|it| it.job);
@@ -158,6 +162,22 @@ impl BatchLog {
 }
 
 impl History {
+    /// Returns the profile of a job.
+    #[must_use]
+    pub fn profile(&self, job: JobId) -> Profile {
+        let first = self.first_numbers.get(job.index()).filter(|_| !self.log.profiles.is_empty());
+        let life = first.and_then(|&it| self.lives.get(it as usize));
+        life.and_then(|it| self.log.profiles.get(&original_job(it.key.job)))
+            .copied()
+            .unwrap_or_default()
+    }
+
+    /// Whether the work of some job is in steps.
+    #[must_use]
+    pub fn has_steps(&self) -> bool {
+        self.log.profiles.values().any(|it| it.unit == WorkUnit::Steps)
+    }
+
     /// Returns how a job queued, if it ran in a live cell.
     #[must_use]
     pub fn terms(&self, job: JobId) -> Option<&JobTerms> {

@@ -7,17 +7,24 @@
 //!
 //! Times are in microseconds on the trace's own clock.
 
+mod bare_rows;
+mod batch_log;
+pub mod daemons;
+pub mod stored;
+mod timeline;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use cell::{Cell, JobId, MachineId, TaskId};
-
 use serde::{Deserialize, Serialize};
 
-use crate::Doctor;
-pub use crate::batch_log::{BatchLog, JobTerms, Start};
-use crate::google_2011::{Kinship, TaskKey, Usage};
+use crate::doctor::Doctor;
+pub use crate::history::batch_log::{BatchLog, JobTerms, ServiceRow, Start};
+use crate::keys::TaskKey;
+use crate::kinship::Kinship;
+use crate::usage::Usage;
 
 /// Number of a task in a history: its position in [`Cell::tasks`].
 pub type TaskNumber = u32;
@@ -72,7 +79,7 @@ pub struct History {
     /// Whether all tasks of a job get places at once or not at all, unless its [terms](History::terms) say otherwise.
     pub gangs: bool,
     /// The real nodes, if the cell has one machine for all their processors, and one task for each job: see
-    /// [`pooled_history`](crate::pooled_history).
+    /// `traces::pooled_history`.
     pub nodes: Arc<[cell::Machine]>,
     /// Placements and evictions by the recorded scheduler, by time, if the trace has them. No policy
     /// sees them.
@@ -93,7 +100,7 @@ pub struct History {
     /// SHA-256 in hexadecimal over the names and bytes of the input files.
     pub sha256: String,
     /// Number of each job's first task.
-    pub(crate) first_numbers: Vec<TaskNumber>,
+    first_numbers: Vec<TaskNumber>,
 }
 
 /// The life of a task, as far as the task itself decides about it.
@@ -247,6 +254,43 @@ pub struct Family {
 }
 
 impl History {
+    /// Makes a history of a cell in which nothing happens. A reader then fills in the other fields.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(source: &str, cell: Cell) -> Self {
+        Self {
+            source: source.to_owned(),
+            first_numbers: Self::count(&cell),
+            cell,
+            begin_us: 0,
+            end_us: 0,
+            lives: Vec::new(),
+            acts: Vec::new(),
+            outside: Vec::new(),
+            families: Vec::new(),
+            absent: Vec::new(),
+            kinship: Kinship::default(),
+            usage: None,
+            gangs: false,
+            nodes: Arc::default(),
+            decisions: Arc::default(),
+            requested_us: Arc::default(),
+            log: BatchLog::default(),
+            dependencies: BTreeMap::new(),
+            holds_never_ran: false,
+            generator: None,
+            doctor: Doctor::default(),
+            sha256: String::new(),
+        }
+    }
+
+    /// Returns the number of each job's first task.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn first_numbers(&self) -> &[TaskNumber] {
+        &self.first_numbers
+    }
+
     /// Returns the number of a task.
     ///
     /// # Panics
@@ -291,7 +335,8 @@ impl History {
     }
 
     /// Makes a job of the cell of each task of some jobs of the trace. Beside gangs, the scheduler takes every job for one.
-    pub(crate) fn split_jobs(&mut self, is_split: impl Fn(u64) -> bool) {
+    #[doc(hidden)]
+    pub fn split_jobs(&mut self, is_split: impl Fn(u64) -> bool) {
         let jobs = self.cell.jobs.iter().zip(&self.first_numbers).flat_map(|(job, &first)| {
             let size =
                 if is_split(self.lives[first as usize].key.job) { 1 } else { job.tasks.len() };
@@ -304,7 +349,7 @@ impl History {
     }
 
     /// Computes the number of each job's first task.
-    pub(crate) fn count(cell: &Cell) -> Vec<TaskNumber> {
+    fn count(cell: &Cell) -> Vec<TaskNumber> {
         let mut next = 0;
         let first = |job: &cell::Job| {
             let first = next;

@@ -55,7 +55,7 @@ pub enum FindingKind {
     UnmodelledClaim,
     /// A job that names another scheduler. It is counted like all others.
     OtherScheduler,
-    /// A Kubernetes object of a kind that is not read. [`crate::Doctor::unread_kinds`] has the
+    /// A Kubernetes object of a kind that is not read. [`Doctor::unread_kinds`](crate::doctor::Doctor::unread_kinds) has the
     /// count for each kind.
     UnreadKind,
     /// A file that exists packed and unpacked with the same content. It is read once.

@@ -7,10 +7,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ReadOptions;
 use crate::error::{TraceError, one_line};
-pub(crate) use crate::finding::FindingKind;
-use crate::input::Place;
+use crate::finding::FindingKind;
+use crate::place::Place;
+
+/// Options for reading a trace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadOptions {
+    /// Skips wrong rows and entries, and reads a damaged file as far as possible; the doctor counts
+    /// both. Without this option, the first of them is an error.
+    pub lenient: bool,
+}
 
 /// The first occurrence of a kind of finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +50,8 @@ impl Finding {
         self.note != TOLD
     }
 
-    pub(crate) fn lists_unread_columns(&self) -> bool {
+    #[doc(hidden)]
+    pub fn lists_unread_columns(&self) -> bool {
         !self.is_count() && self.example.detail.starts_with(UNREAD_COLUMNS)
     }
 }
@@ -116,7 +124,8 @@ impl Doctor {
     }
 
     /// Lists the first unread files, and how many more there are.
-    pub(crate) fn unread_file_names(&self) -> String {
+    #[doc(hidden)]
+    pub fn unread_file_names(&self) -> String {
         let more = self.unread_files.len().saturating_sub(NAMED_MAX);
         let names = self.unread_files.len().min(NAMED_MAX);
         let mut listed = self.unread_files[..names].join(", ");
@@ -141,13 +150,14 @@ impl Doctor {
 
 /// Occurrences that are counted where no examiner is at hand.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
+pub struct Tally {
     count: u64,
     first: Option<(u64, String)>,
 }
 
 impl Tally {
-    pub(crate) fn add(&mut self, line: u64, detail: impl FnOnce() -> String) {
+    /// Counts an occurrence. `detail` describes it, and is called only for the first one.
+    pub fn add(&mut self, line: u64, detail: impl FnOnce() -> String) {
         self.count += 1;
         self.first.get_or_insert_with(|| (line, detail()));
     }
@@ -155,39 +165,41 @@ impl Tally {
 
 /// Collects findings while a trace is read, and decides whether a wrong row is an error or skipped.
 #[derive(Debug)]
-pub(crate) struct Examiner {
+pub struct Examiner {
     options: ReadOptions,
     doctor: Doctor,
 }
 
 impl Examiner {
-    pub(crate) fn new(options: ReadOptions) -> Self {
+    /// Begins an empty report.
+    pub fn new(options: ReadOptions) -> Self {
         Self { options, doctor: Doctor::default() }
     }
 
     /// Goes on with a report.
-    pub(crate) fn of(doctor: Doctor) -> Self {
+    pub fn of(doctor: Doctor) -> Self {
         Self { options: ReadOptions::default(), doctor }
     }
 
-    pub(crate) const fn options(&self) -> ReadOptions {
+    /// Returns the options under which the trace is read.
+    pub const fn options(&self) -> ReadOptions {
         self.options
     }
 
     /// Returns an examiner for an attempt whose findings may be dropped.
-    pub(crate) fn fresh(&self) -> Self {
+    pub fn fresh(&self) -> Self {
         Self::new(self.options)
     }
 
     /// Takes over what the examiner of an attempt has found.
-    pub(crate) fn absorb(&mut self, other: Self) {
+    pub fn absorb(&mut self, other: Self) {
         self.doctor.files.extend(other.doctor.files);
         self.doctor.findings.extend(other.doctor.findings);
         self.doctor.findings.sort_by_key(|finding| finding.kind);
     }
 
     /// Says how a file is read.
-    pub(crate) fn tell(&mut self, file: &str, text: String) {
+    pub fn tell(&mut self, file: &str, text: String) {
         let (kind, example) = (
             FindingKind::ImputedValue,
             Example { file: file.to_owned(), line: 1, detail: one_line(&text) },
@@ -197,7 +209,7 @@ impl Examiner {
     }
 
     /// Says how a file is read, unless the same was said about another one.
-    pub(crate) fn tell_once(&mut self, file: &str, text: String) {
+    pub fn tell_once(&mut self, file: &str, text: String) {
         let text = one_line(&text);
         if self.doctor.findings.iter().all(|it| it.is_count() || it.example.detail != text) {
             self.tell(file, text);
@@ -205,7 +217,7 @@ impl Examiner {
     }
 
     /// Names the columns of a file that are not read, if there are any.
-    pub(crate) fn tell_unread<'a>(&mut self, file: &str, names: impl Iterator<Item = &'a str>) {
+    pub fn tell_unread<'a>(&mut self, file: &str, names: impl Iterator<Item = &'a str>) {
         let names: Vec<&str> = names.filter(|it| !it.is_empty()).collect();
         let (named, more) = names.split_at(names.len().min(COLUMNS_NAMED_MAX));
         let more =
@@ -216,7 +228,7 @@ impl Examiner {
     }
 
     /// Counts a narrower case of a kind of finding, which `note` describes in the plural.
-    pub(crate) fn remark(
+    pub fn remark(
         &mut self,
         kind: FindingKind,
         note: &'static str,
@@ -227,13 +239,7 @@ impl Examiner {
     }
 
     /// Does the same as [`remark`](Self::remark) for all rows of a tally.
-    pub(crate) fn remark_all(
-        &mut self,
-        kind: FindingKind,
-        note: &'static str,
-        file: &str,
-        tally: Tally,
-    ) {
+    pub fn remark_all(&mut self, kind: FindingKind, note: &'static str, file: &str, tally: Tally) {
         let Some((line, detail)) = tally.first else { return };
         self.record_as(kind, note, (file, line), || detail);
         let finding = self.doctor.findings.iter_mut().find(|it| it.kind == kind && it.note == note);
@@ -241,23 +247,23 @@ impl Examiner {
     }
 
     /// Begins a file: [`admit`](Self::admit) counts the rows that follow as rows of this file.
-    pub(crate) fn open(&mut self, file: &str) {
+    pub fn open(&mut self, file: &str) {
         self.doctor.files.push(FileRows { file: file.to_owned(), row_count: 0 });
     }
 
     /// Returns the end of an error about a table without rows, which says why rows were left out.
-    pub(crate) fn why_no_rows(&self) -> String {
+    pub fn why_no_rows(&self) -> String {
         let lines = self.doctor.lines(|kind| kind == FindingKind::SkippedRow);
         lines.iter().flat_map(|line| ["; ", line]).collect()
     }
 
     /// Returns whether there was a finding of this kind so far.
-    pub(crate) fn has_found(&self, kind: FindingKind) -> bool {
+    pub fn has_found(&self, kind: FindingKind) -> bool {
         self.doctor.count(kind) > 0
     }
 
     /// Counts a row. A wrong row is an error; in lenient reading it becomes a finding and `None`.
-    pub(crate) fn admit<T>(&mut self, row: Result<T, TraceError>) -> Result<Option<T>, TraceError> {
+    pub fn admit<T>(&mut self, row: Result<T, TraceError>) -> Result<Option<T>, TraceError> {
         // Where a damaged file breaks off, there is no row to count.
         if !matches!(row, Err(TraceError::BrokenOff { .. }))
             && let Some(file) = self.doctor.files.last_mut()
@@ -269,7 +275,7 @@ impl Examiner {
 
     /// Treats errors like [`admit`](Self::admit) but counts no row: for rows that are counted
     /// already, and for checks of anything else.
-    pub(crate) fn skip_if_lenient<T>(
+    pub fn skip_if_lenient<T>(
         &mut self,
         row: Result<T, TraceError>,
     ) -> Result<Option<T>, TraceError> {
@@ -308,12 +314,7 @@ impl Examiner {
 
     /// Counts a finding. `detail` is called for the first occurrence of a kind only, except that
     /// every unread file is listed.
-    pub(crate) fn note(
-        &mut self,
-        kind: FindingKind,
-        place: &Place,
-        detail: impl FnOnce() -> String,
-    ) {
+    pub fn note(&mut self, kind: FindingKind, place: &Place, detail: impl FnOnce() -> String) {
         if kind == FindingKind::UnreadFile {
             let said = one_line(&detail());
             self.doctor.unread_files.push(said.clone());
@@ -324,7 +325,7 @@ impl Examiner {
     }
 
     /// Counts a Kubernetes object of a kind that is not read.
-    pub(crate) fn note_unread(&mut self, kind: &str, api_version: &str, place: &Place) {
+    pub fn note_unread(&mut self, kind: &str, api_version: &str, place: &Place) {
         let kind = one_line(kind);
         self.note(FindingKind::UnreadKind, place, || format!("{kind} of {api_version}"));
         *self.doctor.unread_kinds.entry(kind).or_default() += 1;
@@ -332,7 +333,7 @@ impl Examiner {
 
     /// Counts a file or folder that is not read. `what` is its format or the reason, or empty if
     /// unknown.
-    pub(crate) fn note_unread_file(&mut self, file: &str, what: &str) {
+    pub fn note_unread_file(&mut self, file: &str, what: &str) {
         let said = if what.is_empty() { file.to_owned() } else { format!("{file} ({what})") };
         self.note(FindingKind::UnreadFile, &Place { file: file.into(), line: 1 }, || said);
     }
@@ -366,7 +367,8 @@ impl Examiner {
         );
     }
 
-    pub(crate) fn finish(self) -> Doctor {
+    /// Returns the report.
+    pub fn finish(self) -> Doctor {
         self.doctor
     }
 }

@@ -3,26 +3,27 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use cell::kube::HOSTNAME;
+use cell::kube::{HOSTNAME, Node};
 use cell::{Host, Job, MachineId, Task, TaskId, TaskState};
 
-use super::NEVER;
-use crate::events::TaskKey;
+use crate::history::timeline::NEVER;
 use crate::history::{Arrival, History, Life, Outside, What};
-use crate::submissions::small;
+use crate::keys::{TaskKey, small};
 
 /// A daemon on a node.
-#[derive(Clone)]
-pub(super) struct Daemon {
+#[derive(Clone, Debug)]
+pub struct Daemon {
     /// The task that describes the pod.
     pub task: TaskId,
     /// The row that the node has when the daemon starts.
     pub home: MachineId,
+    /// When the daemon exists.
     pub time_us: Range<u64>,
 }
 
 impl History {
-    pub(super) fn daemons(&self) -> Vec<Daemon> {
+    #[doc(hidden)]
+    pub fn daemons(&self) -> Vec<Daemon> {
         let mut all = BTreeMap::new();
         for (number, (id, _, task)) in (0..).zip(self.cell.tasks()) {
             let start_us = if self.lives[number as usize].arrival == Arrival::AtBeginning {
@@ -50,7 +51,8 @@ impl History {
     }
 
     /// Replaces all daemons. The history has its new rows already.
-    pub(super) fn set_daemons(&mut self, mut daemons: Vec<Daemon>) {
+    #[doc(hidden)]
+    pub fn set_daemons(&mut self, mut daemons: Vec<Daemon>) {
         let mut is_kept: Vec<bool> =
             self.cell.tasks().map(|(_, job, _)| !job.tied_to_machines).collect();
         daemons.sort_by_key(|daemon| daemon.task.job);
@@ -139,7 +141,7 @@ pub fn follow_copied_nodes(history: &mut History, copies: &[Vec<MachineId>]) {
         .zip(history.cell.machines.iter_mut())
         .filter(|(node, machine)| node.name != machine.name)
     {
-        super::pools::rename(node, &machine.name);
+        rename(node, &machine.name);
         for key in [HOSTNAME, cell::kube::NODE_NAME_FIELD] {
             machine.attributes.insert(key.to_owned(), node.name.clone());
         }
@@ -150,4 +152,13 @@ pub fn follow_copied_nodes(history: &mut History, copies: &[Vec<MachineId>]) {
     };
     let daemons = history.daemons().into_iter().flat_map(copied).collect();
     history.set_daemons(daemons);
+}
+
+/// Makes a node another host. The drivers of local volumes have labels of their own for a node's name.
+pub fn rename(node: &mut Node, name: &str) {
+    let old_names =
+        [Some(std::mem::replace(&mut node.name, name.to_owned())), node.labels.remove(HOSTNAME)];
+    node.labels
+        .retain(|_, value| value.is_empty() || !old_names.iter().flatten().any(|old| old == value));
+    node.labels.insert(HOSTNAME.to_owned(), name.to_owned());
 }

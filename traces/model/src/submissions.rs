@@ -12,14 +12,14 @@ use cell::{
 };
 
 use crate::error::TraceError;
-use crate::events::{Kinship, TaskKey};
 use crate::history::{
     Act, ActEnd, Arrival, History, HistoryOptions, Life, Outside, TaskNumber, What,
 };
+use crate::keys::{TaskKey, small};
 
 /// Maximum number of tasks in a history. Our own limit: four times the largest trace that we know,
 /// so that a slip of the pen is an error and does not fill the memory.
-pub(crate) const TASK_COUNT_MAX: u64 = 50_000_000;
+pub const TASK_COUNT_MAX: u64 = 50_000_000;
 
 /// Less than the memory that a replay takes for each task.
 const TASK_BYTES_MIN: usize = 400;
@@ -29,14 +29,18 @@ const SHARED_TASKS_MAX: usize = 8;
 const SHARED_LISTS_MAX: usize = 1 << 16;
 
 /// What readers say about [`Run::Never`].
-pub(crate) const NEVER_STARTED: &str =
-    "jobs that never started, held back unless --never-ran offers them";
+pub const NEVER_STARTED: &str = "jobs that never started, held back unless --never-ran offers them";
 
 /// Behaviour of a job's tasks when they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Run {
+pub enum Run {
     /// Tasks run for this long and end.
-    Ends { work_us: u64, end: ActEnd },
+    Ends {
+        /// The running time.
+        work_us: u64,
+        /// How the run ends.
+        end: ActEnd,
+    },
     /// Tasks run until something else ends them.
     Endless,
     /// Tasks ran, but nothing tells for how long.
@@ -46,7 +50,7 @@ pub(crate) enum Run {
 }
 
 /// Returns a job of tasks that are all alike.
-pub(crate) fn job_of_alike(
+pub fn job_of_alike(
     name: String,
     user: UserId,
     priority: Priority,
@@ -72,23 +76,26 @@ pub(crate) fn job_of_alike(
 
 /// A job's way through the recording.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Submission {
+pub struct Submission {
     /// Number of the job in the trace. Several jobs of the cell may have the same one.
-    pub(crate) number: u64,
+    pub number: u64,
     /// Time at which the job arrived.
-    pub(crate) at_us: u64,
+    pub at_us: u64,
     /// Arrival of the job in a replay: [`Arrival::FromOutside`] or [`Arrival::FromParent`].
-    pub(crate) arrival: Arrival,
-    pub(crate) run: Run,
+    pub arrival: Arrival,
+    /// What the job's tasks do when they run.
+    pub run: Run,
     /// Time at which somebody killed the job.
-    pub(crate) killed_us: Option<u64>,
+    pub killed_us: Option<u64>,
     /// Latest time that the trace tells about the job.
-    pub(crate) last_us: u64,
+    pub last_us: u64,
 }
 
 /// The jobs so far.
-pub(crate) struct Submissions {
-    pub(crate) cell: Cell,
+#[derive(Debug)]
+pub struct Submissions {
+    /// The machines, users and jobs.
+    pub cell: Cell,
     until_us: u64,
     lives: Vec<Life>,
     acts: Vec<Act>,
@@ -111,7 +118,8 @@ pub(crate) struct Submissions {
 }
 
 impl Submissions {
-    pub(crate) fn new(options: HistoryOptions) -> Self {
+    /// Begins without machines and jobs.
+    pub fn new(options: HistoryOptions) -> Self {
         Self {
             cell: Cell::default(),
             until_us: options.until_us,
@@ -131,12 +139,12 @@ impl Submissions {
     }
 
     /// Sets the machines that are there from the beginning, before any other is added.
-    pub(crate) fn set_machines(&mut self, machines: Vec<Machine>) {
+    pub fn set_machines(&mut self, machines: Vec<Machine>) {
         self.cell.machines = machines.into();
     }
 
     /// Adds a machine that joins the cell at this time; at time 0 it is there from the beginning.
-    pub(crate) fn add_machine(&mut self, machine: Machine, joins_us: u64) {
+    pub fn add_machine(&mut self, machine: Machine, joins_us: u64) {
         let id = MachineId::from_index(self.cell.machines.len());
         self.cell.machines.push(machine);
         if joins_us > 0 {
@@ -146,7 +154,7 @@ impl Submissions {
     }
 
     /// Returns whether a job that arrives at this time is read. If not, it need not be added.
-    pub(crate) fn is_in_time(&mut self, at_us: u64) -> bool {
+    pub fn is_in_time(&mut self, at_us: u64) -> bool {
         let is_in_time = at_us <= self.until_us;
         if !is_in_time {
             self.first_late_us = Some(self.first_late_us.map_or(at_us, |first| first.min(at_us)));
@@ -155,7 +163,7 @@ impl Submissions {
     }
 
     /// Checks that a job of so many tasks may be added. The error completes a message about it.
-    pub(crate) fn check_room(&self, task_count: u64) -> Result<(), String> {
+    pub fn check_room(&self, task_count: u64) -> Result<(), String> {
         if self.lives.len() as u64 + task_count <= TASK_COUNT_MAX {
             return Ok(());
         }
@@ -163,14 +171,14 @@ impl Submissions {
     }
 
     /// Adds a job. Returns the number of its first task.
-    pub(crate) fn add(&mut self, job: Job, of: Submission) -> TaskNumber {
+    pub fn add(&mut self, job: Job, of: Submission) -> TaskNumber {
         let first = self.add_tasks(job.tasks.len(), job.priority, of);
         self.push_job(job);
         first
     }
 
     /// Adds a job to the cell alone. Small jobs with equal tasks share these, which halves a long list of jobs.
-    pub(crate) fn push_job(&mut self, mut job: Job) {
+    pub fn push_job(&mut self, mut job: Job) {
         if let Some(first) = job.tasks.first().filter(|_| job.tasks.len() <= SHARED_TASKS_MAX) {
             let Resources { cpu, ram, gpu, .. } = first.limit;
             let key = [job.tasks.len() as u64, cpu.0, ram.0, gpu.total().0];
@@ -184,7 +192,7 @@ impl Submissions {
     }
 
     /// Makes room for so many more tasks. The error says that a replay of them would run out of memory.
-    pub(crate) fn reserve(&mut self, task_count: u64) -> Result<(), String> {
+    pub fn reserve(&mut self, task_count: u64) -> Result<(), String> {
         let count = usize::try_from(task_count).unwrap_or(usize::MAX);
         // Address space alone is asked for, and given back.
         let mut trial: Vec<[u8; TASK_BYTES_MIN]> = Vec::new();
@@ -200,12 +208,7 @@ impl Submissions {
     }
 
     /// Adds the lives of tasks that the caller adds to the cell. Returns the number of the first.
-    pub(crate) fn add_tasks(
-        &mut self,
-        count: usize,
-        priority: Priority,
-        of: Submission,
-    ) -> TaskNumber {
+    pub fn add_tasks(&mut self, count: usize, priority: Priority, of: Submission) -> TaskNumber {
         let Submission { number, at_us, arrival, run, killed_us, last_us } = of;
         self.first_us = Some(self.first_us.map_or(at_us, |first| first.min(at_us)));
         self.last_us = self.last_us.max(last_us).max(at_us);
@@ -261,12 +264,12 @@ impl Submissions {
     }
 
     /// Returns the identity in the trace of a task that was added.
-    pub(crate) fn key(&self, task: TaskNumber) -> TaskKey {
+    pub fn key(&self, task: TaskNumber) -> TaskKey {
         self.lives[task as usize].key
     }
 
     /// Adds lives like the last one, by which its elastic job may grow.
-    pub(crate) fn add_spare_tasks(&mut self, count: u32) {
+    pub fn add_spare_tasks(&mut self, count: u32) {
         let Some(last) = self.lives.last().cloned() else { return };
         if let Some((lives, _)) =
             self.unmeasured.last_mut().filter(|it| it.0.end == self.lives.len())
@@ -281,7 +284,7 @@ impl Submissions {
     ///
     /// # Errors
     /// If there is no machine or no job.
-    pub(crate) fn finish(mut self, source: &str) -> Result<History, TraceError> {
+    pub fn finish(mut self, source: &str) -> Result<History, TraceError> {
         let given = source.to_owned();
         if self.cell.machines.is_empty() {
             return Err(TraceError::Empty { given, what: "machine" });
@@ -314,30 +317,14 @@ impl Submissions {
             outside.time_us = outside.time_us.max(begin_us);
         }
         self.outside.sort_unstable();
-        Ok(History {
-            source: given,
-            first_numbers: History::count(&self.cell),
-            cell: self.cell,
-            begin_us,
-            end_us: self.last_us.min(until_us),
-            lives: self.lives,
-            acts: self.acts,
-            outside: self.outside,
-            families: Vec::new(),
-            absent: self.absent,
-            gangs: false,
-            nodes: Default::default(),
-            decisions: Default::default(),
-            requested_us: Default::default(),
-            log: Default::default(),
-            dependencies: Default::default(),
-            holds_never_ran: false,
-            generator: None,
-            kinship: Kinship::default(),
-            usage: None,
-            doctor: crate::Doctor::default(),
-            sha256: String::new(),
-        })
+        let mut history = History::new(source, self.cell);
+        history.begin_us = begin_us;
+        history.end_us = self.last_us.min(until_us);
+        history.lives = self.lives;
+        history.acts = self.acts;
+        history.outside = self.outside;
+        history.absent = self.absent;
+        Ok(history)
     }
 
     /// Gives tasks whose run length is unknown an act of the median length of those that finished in
@@ -357,8 +344,4 @@ impl Submissions {
             }
         }
     }
-}
-
-pub(crate) fn small(index: usize) -> u32 {
-    u32::try_from(index).expect("a history has fewer than 2^32 tasks and acts")
 }

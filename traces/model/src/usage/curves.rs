@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::events::TaskKey;
+use crate::keys::TaskKey;
 
 /// What one task uses from a time on, until the next step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,20 +16,24 @@ pub struct UsageStep {
 }
 
 impl UsageStep {
-    /// The maximum usage of a task: a million cores and a pebibyte. Sums over the tasks of a machine then fit in 64 bits.
-    pub(crate) const MILLI_CPU_MAX: u64 = 1_000_000_000;
-    pub(crate) const BYTES_MAX: u64 = 1 << 50;
+    /// The maximum CPU of a task: a million cores. Sums over the tasks of a machine then fit in 64 bits.
+    pub const MILLI_CPU_MAX: u64 = 1_000_000_000;
+    /// The maximum memory of a task: a pebibyte.
+    pub const BYTES_MAX: u64 = 1 << 50;
 }
 
 /// The tasks of one job whose indexes are consecutive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct TaskRange {
+pub struct TaskRange {
+    /// The task with the lowest index.
     pub first: TaskKey,
+    /// The number of tasks.
     pub count: u32,
 }
 
 impl TaskRange {
-    pub(crate) const fn whole_job(job: u64) -> Self {
+    /// Returns the range of all tasks of a job.
+    pub const fn whole_job(job: u64) -> Self {
         Self { first: TaskKey { job, index: 0 }, count: u32::MAX }
     }
 }
@@ -42,7 +46,7 @@ struct Assignment {
 
 /// The curves of a workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Curves {
+pub struct Curves {
     curves: Vec<Vec<UsageStep>>,
     /// The ranges do not overlap, and are ascending after [`Curves::sorted`].
     assignments: Vec<Assignment>,
@@ -51,7 +55,7 @@ pub(crate) struct Curves {
 impl Curves {
     /// Adds a curve whose times are ascending. Steps that change nothing are left out, except for the second and the last
     /// one, which can mark the beginning and the end of the measurements.
-    pub(crate) fn add(&mut self, mut steps: Vec<UsageStep>, ranges: &[TaskRange]) {
+    pub fn add(&mut self, mut steps: Vec<UsageStep>, ranges: &[TaskRange]) {
         let Some(last) = steps.pop() else { return };
         let second_us = steps.get(1).map(|step| step.time_us);
         steps.dedup_by(|next, kept| {
@@ -73,7 +77,8 @@ impl Curves {
         self
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether there is no curve.
+    pub fn is_empty(&self) -> bool {
         self.curves.is_empty()
     }
 
@@ -116,7 +121,7 @@ impl Curves {
     }
 
     /// Whether curves from a stored file are as a reader makes them.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub fn is_sound(&self) -> bool {
         let is_in_range = |step: &UsageStep| {
             step.time_us < 1 << 56
                 && step.milli_cpu <= UsageStep::MILLI_CPU_MAX

@@ -6,7 +6,8 @@ use cell::Band;
 use serde::de::{Deserialize, Deserializer};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::google_2011::TaskEventKind;
+use crate::events::TaskEventKind;
+use crate::scale::Share;
 
 /// A value for each band.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -62,56 +63,6 @@ impl<'de, T: Deserialize<'de> + Copy + Default> Deserialize<'de> for ByBand<T> {
         let by_name = BTreeMap::<String, T>::deserialize(deserializer)?;
         let of_band = |band: Band| by_name.get(band.name()).copied().unwrap_or_default();
         Ok(Self(Band::ALL.map(of_band)))
-    }
-}
-
-/// Resources in units of the largest machine, exact to ten decimals. Written as a number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Share(pub u64);
-
-impl Share {
-    /// The largest machine.
-    pub const ONE: Self = Self(crate::google_2011::SHARES_OF_ONE);
-
-    /// Returns the value as a float.
-    #[must_use]
-    #[expect(clippy::cast_precision_loss, reason = "sums over a cell are far below 2^53")]
-    pub fn value(self) -> f64 {
-        self.0 as f64 / Self::ONE.0 as f64
-    }
-
-    /// Returns `self / whole`, rounded to six decimals; 0 if the whole is 0.
-    #[must_use]
-    pub fn over(self, whole: Self) -> f64 {
-        match whole.0 {
-            0 => 0.0,
-            _ => (self.value() / whole.value() * 1e6).round() / 1e6,
-        }
-    }
-}
-
-impl std::iter::Sum for Share {
-    fn sum<I: Iterator<Item = Self>>(shares: I) -> Self {
-        Self(shares.map(|share| share.0).sum())
-    }
-}
-
-impl Serialize for Share {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_f64(self.value())
-    }
-}
-
-impl<'de> Deserialize<'de> for Share {
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        clippy::cast_precision_loss,
-        reason = "a share of a cell, which is not negative and far below 2^53"
-    )]
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = f64::deserialize(deserializer)?;
-        Ok(Self((value * Self::ONE.0 as f64).round() as u64))
     }
 }
 

@@ -1,39 +1,13 @@
 //! When each task of a history would run if nobody waited, and the windows and moments that follow from that.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use cell::{Cell, Job, JobId, MachineId, TaskId, TaskState};
 
 use crate::history::{Act, Arrival, Decision, History, Outside, TaskNumber, What};
+use crate::order::in_order;
 
-/// Returns a key that can never begin, because what it follows does so in a cycle.
-pub(crate) fn in_a_cycle<K: Copy + Ord>(before: &BTreeMap<K, Vec<K>>) -> Option<K> {
-    let ordered = BTreeSet::from_iter(in_order(before));
-    before.keys().copied().find(|it| !ordered.contains(it))
-}
-
-/// Returns the keys in topological order: each after those that it follows. Those that wait for a cycle are left out.
-pub(crate) fn in_order<K: Copy + Ord>(before: &BTreeMap<K, Vec<K>>) -> Vec<K> {
-    let mut after: BTreeMap<K, Vec<K>> = BTreeMap::new();
-    let mut left: BTreeMap<K, usize> = BTreeMap::new();
-    for (&key, others) in before {
-        let others = others.iter().filter(|other| before.contains_key(other));
-        left.insert(key, others.map(|&other| after.entry(other).or_default().push(key)).count());
-    }
-    let mut free: Vec<K> = left.iter().filter(|it| *it.1 == 0).map(|it| *it.0).collect();
-    let mut ordered = Vec::with_capacity(before.len());
-    while let Some(key) = free.pop() {
-        ordered.push(key);
-        for next in after.get(&key).into_iter().flatten() {
-            let count = left.entry(*next).or_default();
-            *count -= 1;
-            free.extend((*count == 0).then_some(*next));
-        }
-    }
-    ordered
-}
-
-const NEVER: u64 = u64::MAX;
+pub(super) const NEVER: u64 = u64::MAX;
 
 /// Times by the numbers of first versions.
 struct Timeline {
@@ -155,7 +129,8 @@ impl History {
     }
 
     /// Returns when each task arrives if nobody waits; `u64::MAX` if it never does.
-    pub(crate) fn arrivals_us(&self) -> Vec<u64> {
+    #[doc(hidden)]
+    pub fn arrivals_us(&self) -> Vec<u64> {
         Timeline::of(self).arrives_us
     }
 
@@ -168,12 +143,14 @@ impl History {
     }
 
     /// Returns when the last finite task ends if nobody waits.
-    pub(crate) fn last_end_us(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn last_end_us(&self) -> u64 {
         Timeline::of(self).ends_us.into_iter().filter(|&us| us < 1 << 53).max().unwrap_or(0)
     }
 
     /// Returns the first time at which the demand for the scarcest resource is highest, if nobody waits.
-    pub(crate) fn peak_us(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn peak_us(&self) -> u64 {
         let Timeline { arrives_us, ends_us, .. } = Timeline::of(self);
         let mut changes: Vec<(u64, bool, [u64; 3])> = Vec::new();
         for (task, (.., it)) in self.cell.tasks().enumerate() {
@@ -202,7 +179,8 @@ impl History {
     }
 
     /// Returns the machines at a time, and as waiting tasks those that run then if nobody waits.
-    pub(crate) fn moment(mut self, time_us: u64) -> Cell {
+    #[doc(hidden)]
+    pub fn moment(mut self, time_us: u64) -> Cell {
         let timeline = Timeline::of(&self);
         let mut is_kept = vec![false; self.lives.len()];
         for (task, version) in timeline.versions_before(&self, time_us + 1).into_iter().enumerate()
@@ -221,7 +199,8 @@ impl History {
     }
 
     /// Lets tasks arrive and be killed at the times at which their parents would do that if nobody waited.
-    pub(crate) fn open_loop(&mut self) {
+    #[doc(hidden)]
+    pub fn open_loop(&mut self) {
         let timeline = Timeline::of(self);
         for ((task, life), time_us) in (0..).zip(&mut self.lives).zip(timeline.arrives_us) {
             life.parent_in = None;
@@ -239,7 +218,8 @@ impl History {
     }
 
     /// Lets children arrive and be killed by these recorded events, and not by their parents.
-    pub(crate) fn forget_parents(&mut self, of_children: Vec<Outside>) {
+    #[doc(hidden)]
+    pub fn forget_parents(&mut self, of_children: Vec<Outside>) {
         for life in &mut self.lives {
             life.parent_in = None;
             if matches!(life.arrival, Arrival::FromParent { .. }) {
@@ -254,14 +234,16 @@ impl History {
     }
 
     /// Ends the history at a time, which may be after its last event.
-    pub(crate) fn end_at(&mut self, end_us: u64) {
+    #[doc(hidden)]
+    pub fn end_at(&mut self, end_us: u64) {
         self.outside.retain(|it| it.time_us <= end_us);
         self.end_us = end_us;
     }
 
     /// Begins the history at a later time. Tasks that would run then if nobody had waited are there at the beginning,
     /// without machines, and have only the rest of their work to do.
-    pub(crate) fn begin_at(&mut self, from_us: u64) {
+    #[doc(hidden)]
+    pub fn begin_at(&mut self, from_us: u64) {
         self.advance_daemons(from_us);
         let timeline = Timeline::of(self);
         let Timeline { first_of, arrives_us, ends_us, family_kills } = &timeline;
@@ -346,7 +328,7 @@ impl History {
 
     /// Gives a task acts of its own, without the first so many microseconds.
     fn skip_work(&mut self, task: TaskNumber, mut us: u64) {
-        let first = crate::submissions::small(self.acts.len());
+        let first = crate::keys::small(self.acts.len());
         for act in self.lives[task as usize].acts.clone() {
             let act = self.acts[act as usize];
             if us < act.work_us || us == 0 {
@@ -354,7 +336,7 @@ impl History {
             }
             us = us.saturating_sub(act.work_us + act.back_after_us.unwrap_or(0));
         }
-        self.lives[task as usize].acts = first..crate::submissions::small(self.acts.len());
+        self.lives[task as usize].acts = first..crate::keys::small(self.acts.len());
     }
 
     /// Gives the pods of a Kubernetes cluster the ids that their tasks have once only some tasks are kept.
@@ -377,7 +359,8 @@ impl History {
     }
 
     /// Keeps some tasks, and what concerns them. One whose parent goes never arrives. Returns the new numbers.
-    pub(crate) fn retain_tasks(&mut self, is_kept: &[bool]) -> Vec<Option<TaskNumber>> {
+    #[doc(hidden)]
+    pub fn retain_tasks(&mut self, is_kept: &[bool]) -> Vec<Option<TaskNumber>> {
         let mut numbers = 0..;
         let numbers: Vec<Option<TaskNumber>> =
             is_kept.iter().map(|&it| it.then(|| numbers.next()).flatten()).collect();

@@ -8,13 +8,12 @@ use std::collections::HashMap;
 
 use cell::Band;
 
-use crate::events::{
-    Amounts, Event, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind, TaskKey, TimeUs,
-    priority,
-};
+use crate::events::{Event, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use crate::keys::{TaskKey, TimeUs};
 use crate::sample::{
-    ByBand, EventCounts, MachinesUp, NotUp, OverCapacity, Pair, ProjectUnits, Sample, Share, Spread,
+    ByBand, EventCounts, MachinesUp, NotUp, OverCapacity, Pair, ProjectUnits, Sample, Spread,
 };
+use crate::scale::{Amounts, Share, priority};
 
 const HOUR_US: TimeUs = 3_600_000_000;
 

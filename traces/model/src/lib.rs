@@ -1,0 +1,29 @@
+//! The model of a workload, which readers make and the simulation replays.
+//!
+//! The crate knows no file format and opens no file. It is unstable: users take its types from the crate `traces`.
+//! Members of those types that only readers need are hidden from the documentation.
+//!
+//! - [`history`]: a cell over time. [`submissions`] builds one from jobs whose tasks each run once.
+//! - [`keys`], [`kinship`], [`order`]: the identities of tasks, and how jobs are related.
+//! - [`usage`], [`speeds`], [`extra_columns`]: what tasks use, how fast they run, and what else their table says.
+//! - [`events`], [`scale`]: events in the form and the units of Google's trace of 2011.
+//! - [`recorded`], [`sample`]: the state of a cell after such events, in a few figures.
+//! - [`doctor`], [`finding`]: collect and describe what is odd about a trace.
+//! - [`error`], [`place`]: errors that name the file, the line and the field.
+
+pub mod doctor;
+pub mod error;
+pub mod events;
+pub mod extra_columns;
+pub mod finding;
+pub mod history;
+pub mod keys;
+pub mod kinship;
+pub mod order;
+pub mod place;
+pub mod recorded;
+pub mod sample;
+pub mod scale;
+pub mod speeds;
+pub mod submissions;
+pub mod usage;

@@ -1,0 +1,227 @@
+//! What tasks use over time, as a trace's own windows or as curves.
+//!
+//! - `curves`: usage as step functions, which tasks can share.
+//! - `job_peaks`: the peaks of a job in the past, for policies that learn.
+
+pub mod curves;
+pub mod job_peaks;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::OnceLock;
+
+use serde::{Deserialize, Serialize};
+
+use crate::keys::{TaskKey, TimeUs};
+use crate::scale;
+use crate::usage::curves::{Curves, TaskRange, UsageStep, summarize};
+
+/// Duration of the windows in which the trace measures usage.
+pub const WINDOW_US: TimeUs = 300_000_000;
+
+/// Parts of the largest machine in which usage is kept. Readings have fewer digits.
+pub const PARTS_OF_ONE: u64 = 1_000_000_000;
+
+/// Usage of tasks over time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    /// For each window the tasks in order, each with its CPU and memory in [`PARTS_OF_ONE`].
+    windows: BTreeMap<u64, Vec<(TaskKey, [u32; 2])>>,
+    /// The mean of each task over its windows.
+    means: BTreeMap<TaskKey, [u32; 2]>,
+    #[doc(hidden)]
+    pub fragments: Fragments,
+    /// The usage of a workload that has curves instead of windows.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub curves: Curves,
+    /// The windows as curves, once a replay has asked for them.
+    #[serde(skip)]
+    curves_of_windows: OnceLock<Curves>,
+}
+
+/// Readings that are finer than windows, which a power that is not linear needs: for each job, the times from which it uses so
+/// many micro-cores, and then its end.
+pub(crate) type Fragments = BTreeMap<u64, Vec<(u64, u64)>>;
+
+impl Usage {
+    /// Takes the milli-CPU and bytes that tasks used, by the numbers of the windows.
+    #[doc(hidden)]
+    pub fn of_windows(rows: impl Iterator<Item = (u64, TaskKey, [u64; 2])>) -> Self {
+        let parts = |amount: u64, of_one: u64| {
+            let parts = (u128::from(amount) * u128::from(PARTS_OF_ONE)).div_ceil(of_one.into());
+            u32::try_from(parts).unwrap_or(u32::MAX)
+        };
+        Self::of_parts(rows.map(|(window, task, [cpu, ram])| {
+            (window, task, [parts(cpu, scale::CPU_OF_ONE), parts(ram, scale::BYTES_OF_ONE)])
+        }))
+    }
+
+    /// Returns what [`Usage::of_parts`] takes.
+    #[doc(hidden)]
+    pub fn parts(&self) -> impl Iterator<Item = (u64, TaskKey, [u32; 2])> {
+        self.windows
+            .iter()
+            .flat_map(|(&window, tasks)| tasks.iter().map(move |it| (window, it.0, it.1)))
+    }
+
+    #[doc(hidden)]
+    pub fn of_parts(rows: impl Iterator<Item = (u64, TaskKey, [u32; 2])>) -> Self {
+        let mut usage = Self::default();
+        rows.for_each(|(window, task, used)| {
+            usage.windows.entry(window).or_default().push((task, used))
+        });
+        let mut sums: BTreeMap<TaskKey, (u64, [u64; 2])> = BTreeMap::new();
+        for tasks in usage.windows.values_mut() {
+            // A task that began again has several rows. Its reservation has to cover the largest.
+            tasks.sort_unstable();
+            tasks.dedup_by(|next, kept| {
+                let is_same = next.0 == kept.0;
+                if is_same {
+                    kept.1 = [0, 1].map(|resource| kept.1[resource].max(next.1[resource]));
+                }
+                is_same
+            });
+            for (task, used) in tasks {
+                let (count, sum) = sums.entry(*task).or_default();
+                *count += 1;
+                *sum = [0, 1].map(|resource| sum[resource] + u64::from(used[resource]));
+            }
+        }
+        let mean = |(task, (count, sum)): (TaskKey, (u64, [u64; 2]))| {
+            let mean = sum.map(|sum| u32::try_from(sum / count).expect("a mean of such numbers"));
+            (task, mean)
+        };
+        usage.means = sums.into_iter().map(mean).collect();
+        usage
+    }
+
+    #[doc(hidden)]
+    pub fn with_fragments(self, fragments: Fragments) -> Self {
+        Self { fragments, ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn of_curves(curves: Curves) -> Self {
+        Self { curves: curves.sorted(), ..Self::default() }
+    }
+
+    /// Whether the usage was given as curves, and not as a trace's own table of windows. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_curves(&self) -> bool {
+        !self.curves.is_empty()
+    }
+
+    /// Returns the usage of a task by ascending time, which is empty if the task has no rows. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn curve(&self, task: TaskKey) -> &[UsageStep] {
+        if self.has_curves() {
+            return self.curves.of(task);
+        }
+        self.curves_of_windows.get_or_init(|| self.windows_as_curves()).of(task)
+    }
+
+    /// Returns the time of the first measurement in a curve. A curve of windows begins earlier, with the task's mean.
+    /// This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn measured_from_us(&self, task: TaskKey) -> TimeUs {
+        let is_in_first_window = self
+            .windows
+            .get(&0)
+            .is_some_and(|tasks| tasks.binary_search_by_key(&task, |(task, _)| *task).is_ok());
+        let first = usize::from(!self.has_curves() && !is_in_first_window);
+        self.curve(task).get(first).map_or(u64::MAX, |step| step.time_us)
+    }
+
+    /// Iterates over the windows that begin within a span of time, each with the measurements of a job's tasks.
+    pub(crate) fn windows_of_job(
+        &self,
+        job: u64,
+        span_us: &Range<TimeUs>,
+    ) -> impl Iterator<Item = impl Iterator<Item = UsageStep>> {
+        let windows =
+            self.windows.range(span_us.start.div_ceil(WINDOW_US)..span_us.end.div_ceil(WINDOW_US));
+        windows.map(move |(window, tasks)| {
+            let first = tasks.partition_point(|(task, _)| task.job < job);
+            let own = tasks[first..].iter().take_while(move |(task, _)| task.job == job);
+            own.map(move |&(_, used)| step(window * WINDOW_US, used))
+        })
+    }
+
+    /// Makes curves that agree with [`Usage::of`]: outside its windows a task uses its mean.
+    fn windows_as_curves(&self) -> Curves {
+        let mut by_task: BTreeMap<TaskKey, Vec<UsageStep>> = BTreeMap::new();
+        for (window, task, used) in self.parts() {
+            let steps = by_task.entry(task).or_insert_with(|| vec![step(0, self.means[&task])]);
+            let mean = steps[steps.len() - 1];
+            let time_us = window.saturating_mul(WINDOW_US);
+            steps.pop_if(|last| last.time_us == time_us);
+            steps.push(step(time_us, used));
+            steps.push(UsageStep { time_us: time_us.saturating_add(WINDOW_US), ..mean });
+        }
+
+        let mut curves = Curves::default();
+        for (first, steps) in by_task {
+            curves.add(steps, &[TaskRange { first, count: 1 }]);
+        }
+        curves
+    }
+
+    /// Returns the cores of [`Usage::of`], by the finest readings that there are, and the time up to which they hold.
+    #[must_use]
+    pub fn cores(&self, task: TaskKey, time: TimeUs) -> Option<(f64, TimeUs)> {
+        if self.has_curves() {
+            let curve = self.curves.of(task);
+            let next = curve.partition_point(|step| step.time_us <= time);
+            let until_us = curve.get(next).map_or(u64::MAX, |step| step.time_us);
+            return Some((curve[..next].last()?.milli_cpu as f64 / 1e3, until_us));
+        }
+        let own = self.fragments.get(&task.job).map_or(&[][..], Vec::as_slice);
+        match own.partition_point(|it| it.0 <= time) {
+            next if (1..own.len()).contains(&next) => {
+                Some((own[next - 1].1 as f64 / 1e6, own[next].0))
+            }
+            _ => Some((self.of(task, time)?[0] as f64 / 1e3, (time / WINDOW_US + 1) * WINDOW_US)),
+        }
+    }
+
+    /// Returns the number of tasks in the table.
+    #[must_use]
+    pub fn task_count(&self) -> usize {
+        self.means.len()
+    }
+
+    /// Returns the milli-CPU and the bytes that a task used at a time. If it did not run then, these
+    /// are its means; `None` if it has no rows.
+    #[must_use]
+    pub fn of(&self, task: TaskKey, time: TimeUs) -> Option<[u64; 2]> {
+        if self.has_curves() {
+            let from_us = time - time % WINDOW_US;
+            let window =
+                summarize(self.curves.of(task), from_us, from_us.saturating_add(WINDOW_US))?;
+            return Some([window.milli_cpu, window.bytes]);
+        }
+        let now = self.windows.get(&(time / WINDOW_US)).and_then(|tasks| {
+            let at = tasks.binary_search_by_key(&task, |(task, _)| *task).ok()?;
+            Some(tasks[at].1)
+        });
+        let used = step(time, now.or_else(|| self.means.get(&task).copied())?);
+        Some([used.milli_cpu, used.bytes])
+    }
+}
+
+/// Converts CPU and memory in [`PARTS_OF_ONE`].
+fn step(time_us: TimeUs, [cpu, memory]: [u32; 2]) -> UsageStep {
+    let amount = |parts: u32, of_one: u64| {
+        let amount = u128::from(parts) * u128::from(of_one) / u128::from(PARTS_OF_ONE);
+        u64::try_from(amount).expect("at most the largest machine")
+    };
+    UsageStep {
+        time_us,
+        milli_cpu: amount(cpu, scale::CPU_OF_ONE),
+        bytes: amount(memory, scale::BYTES_OF_ONE),
+    }
+}
