@@ -6,8 +6,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::{fs, io};
 
-const SOURCES: [&str; 6] =
-    ["src", "model/src", "data", "../cell/src", "../cell/jobfile/src", "../Cargo.lock"];
+const SOURCES: [&str; 7] = [
+    "src",
+    "model/src",
+    "tables/src",
+    "data",
+    "../cell/src",
+    "../cell/jobfile/src",
+    "../Cargo.lock",
+];
 
 fn main() -> io::Result<()> {
     let mut hasher = DefaultHasher::new();

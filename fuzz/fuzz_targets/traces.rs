@@ -6,7 +6,7 @@ use std::fs;
 
 use libfuzzer_sys::fuzz_target;
 use traces::history::HistoryOptions;
-use traces::internal::{SeriesOptions, TableOptions, read_carbon, read_spot_supply, read_usage};
+use traces::internal::{SeriesOptions, read_carbon, read_spot_supply, read_usage};
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
@@ -51,7 +51,7 @@ fn check_side_tables(folder: &str, source: &str, read: ReadOptions) {
     let history = traces::history(source, read, HistoryOptions::default());
     let mut history = history.expect("the jobs are sound");
     let path = format!("{folder}/table");
-    let options = SeriesOptions { table: TableOptions::of(source, read), start: None };
+    let options = SeriesOptions { table: traces::internal::table_options(source, read), start: None };
     check(read_carbon(&path, None, &history, &options));
     check(read_spot_supply(&path, &history, &options));
     check(traces::speeds::read_with(&path, &mut Default::default(), &options.table));

@@ -9,13 +9,13 @@ use cell::{Attributes, Cell, Machine, MachineId, TaskState};
 use traces_model::doctor::{Doctor, Examiner};
 use traces_model::error::TraceError;
 use traces_model::history::{History, What};
+use traces_tables::input::{self, InputFile, InputHash};
+use traces_tables::mapped::TableOptions;
 
-use crate::input::{self, InputFile, InputHash};
 use crate::jobs::gigabytes::{self, Request};
 use crate::jobs::machines;
 use crate::jobs::offer::add_spare;
 use crate::manifests::offered::{OfferedNode, Offering};
-use crate::mapped::TableOptions;
 use crate::reading::MachineForm;
 
 /// The greatest count of a type in a replay, unless its row has one. Each possible machine costs the scheduler time.

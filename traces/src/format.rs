@@ -9,15 +9,16 @@ use serde::{Deserialize, Serialize};
 use traces_model::doctor::{Examiner, ReadOptions};
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions, Outside};
+use traces_tables::input::{self, InputFile, InputHash, listed};
+use traces_tables::mapped::{Opening, is_known};
+use traces_tables::records::Records;
+use traces_tables::rows::{Layout, plain};
 
 use crate::Workload;
 use crate::cache::Cache;
 use crate::formats::ALL;
-use crate::input::{self, InputFile, InputHash, listed};
 use crate::jobs::fields::{FIELDS, SCHEMA};
 use crate::jobs::read::table_files;
-use crate::mapped::{Opening, is_known};
-use crate::records::{Layout, Records, plain};
 use crate::source::Source;
 
 /// What reading a trace needs, and what it finds out on the way.
@@ -69,7 +70,7 @@ impl<'a> Reader<'a> {
         Ok(file)
     }
 
-    /// Does the same for a [`Table`](crate::mapped::Table), which chooses its sheet itself.
+    /// Does the same for a [`Table`](traces_tables::mapped::Table), which chooses its sheet itself.
     pub(crate) fn read_table(&mut self, path: &Path) -> Result<InputFile, TraceError> {
         let file = InputFile::read(path)?;
         self.hash.add(file.name(), &file);

@@ -40,16 +40,13 @@ mod generated;
 mod google_2011;
 mod google_2019;
 mod gres;
-mod input;
 mod jobs;
 pub mod manifests;
-mod mapped;
 mod not_found;
 mod openb;
 mod other_traces;
 mod part;
 mod reading;
-mod records;
 mod remarks;
 mod rules;
 mod scaled;
@@ -60,7 +57,8 @@ mod source;
 pub mod speeds;
 mod streamed;
 mod swf;
-mod table;
+#[cfg(test)]
+mod table_tests;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -82,13 +80,14 @@ pub use traces_model::doctor::{Doctor, Example, FileRows, Finding, ReadOptions};
 pub use traces_model::error::TraceError;
 pub use traces_model::finding::{Concerns, FindingKind};
 
+use history::{History, HistoryOptions};
+use traces_model::doctor::Examiner;
+use traces_tables::input::{InputFile, InputHash};
+
 use cache::{Cache, ParsedCell, ParsedHistory};
 use format::{Parents, Reader};
 use google_2011::Tables;
-use history::{History, HistoryOptions};
-use input::{InputFile, InputHash};
 use source::Source;
-use traces_model::doctor::Examiner;
 
 pub mod history {
     //! Events that reached a cell from outside over time, apart from where its tasks were placed.
@@ -150,8 +149,6 @@ const ONLY_TABLES: &str =
 
 const ONLY_REPLAYED: &str =
     "a recording can only be replayed; to pack a cluster, give its dump to --manifests";
-
-const NO_PARQUET: &str = "this build has no Parquet: `make build` makes one that has";
 
 /// Tasks that a packing from scratch places unless told otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -402,7 +399,7 @@ fn read_history(
         return read_window(source, options, of, form);
     };
     let (catalogue, named) = (
-        catalogue::Catalogue::read_with(&path, &mapped::TableOptions::of(source, options))?,
+        catalogue::Catalogue::read_with(&path, &source::table_options(source, options))?,
         recognise(source)?,
     );
     let mut history;
@@ -686,7 +683,7 @@ pub fn with_arrivals(trace: Trace, path: &Path) -> Result<(Trace, Vec<JobId>), T
         let problem = "jobs cannot be added to a Kubernetes cluster".to_owned();
         return Err(TraceError::BadSource { given: trace.source, problem });
     }
-    let path = path.to_str().map_or_else(|| path.to_owned(), input::path);
+    let path = path.to_str().map_or_else(|| path.to_owned(), traces_tables::input::path);
     let (cell, jobs) = cell_folder::arrive(trace.cell, &path)?;
     Ok((Trace { cell, ..trace }, jobs))
 }
@@ -741,7 +738,6 @@ pub mod internal {
     pub use crate::export::settings::ExportSettings;
     pub use crate::format::looks_like_trace;
     pub use crate::google_2011::write::{SavedTables, cut};
-    pub use crate::input::scope::{Substitute, note_input, path as input_path, with_inputs};
     pub use crate::jobs::extra_columns::keep_extra_columns;
     pub use crate::manifests::offered::kept::{Kept, is_control_plane};
     pub use crate::manifests::offered::{OfferedNode, Offering};
@@ -750,12 +746,12 @@ pub mod internal {
     pub use crate::manifests::recording::mirror::{Mirror, MirroredPod, News};
     pub use crate::manifests::recording::mirror_cell::MirrorCell;
     pub use crate::manifests::recording::pools::{has_spot_nodes, rent_from_pools};
-    pub use crate::mapped::TableOptions;
     pub use crate::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::remarks::{Remarks, own_findings};
     pub use crate::series::SeriesOptions;
     pub use crate::series::carbon::read_carbon;
     pub use crate::series::spot::read_spot_supply;
+    pub use crate::source::table_options;
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::usage::size_with_usage;
     pub use crate::usage::table::read_usage;
@@ -763,4 +759,8 @@ pub mod internal {
     pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
     pub use traces_model::keys::{JOB_IDS, original_job};
     pub use traces_model::usage::curves::UsageStep;
+    pub use traces_tables::input::scope::{
+        Substitute, note_input, path as input_path, with_inputs,
+    };
+    pub use traces_tables::mapped::TableOptions;
 }

@@ -2,8 +2,7 @@
 //! and the logs of other batch systems.
 
 use traces_model::error::TraceError;
-
-use crate::input::InputFile;
+use traces_tables::input::InputFile;
 
 /// Columns that identify a table, and a description of the table and its trace.
 const TABLES: &[(&[&str], &str)] = &[

@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use crate::mapped::{SIDE_TABLES, units};
+use traces_tables::mapped::{SIDE_TABLES, units};
 
 /// How a trace is read. Each value is as the option of the same name has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -147,7 +147,7 @@ impl Reading {
 
 fn duration_us(text: &str) -> Option<u64> {
     let us = units::duration(text.trim()).filter(|_| !text.trim().starts_with('+'))?;
-    u64::try_from(crate::records::rounded(us)).ok()
+    u64::try_from(traces_tables::rows::rounded(us)).ok()
 }
 
 pub(crate) fn time_us(option: &str, text: &str, begin_us: u64) -> Result<u64, String> {

@@ -2,8 +2,7 @@
 
 use traces_model::doctor::{Doctor, Examiner, Finding};
 use traces_model::history::History;
-
-use crate::mapped::EXCLUDED_ROWS;
+use traces_tables::mapped::EXCLUDED_ROWS;
 
 /// The findings about a table of speeds or a series.
 #[derive(Debug)]

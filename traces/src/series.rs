@@ -12,12 +12,13 @@ use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
-
-use crate::input::{self, InputFile};
-use crate::mapped::units::Kind;
-use crate::mapped::{
+use traces_tables::input::{self, InputFile};
+use traces_tables::mapped::units::Kind;
+use traces_tables::mapped::{
     Choice, Conflict, Field, Opening, Schema, Table, TableOptions, is_known, with_date_order,
 };
+
+use crate::jobs::fields::BESIDE_JOBS;
 use crate::remarks::Remarks;
 
 pub(crate) const TIME_FIELD: Field =
@@ -28,7 +29,7 @@ const TIME: usize = 0;
 
 /// A table with any number of series, which a replay knows as the supply of spot machines.
 const SCHEMA: Schema =
-    Schema { prefix: "spot.", fields: &[TIME_FIELD], required: &[&[TIME]], ..Schema::PLAIN };
+    Schema { prefix: "spot.", fields: &[TIME_FIELD], required: &[&[TIME]], ..BESIDE_JOBS };
 
 /// Most series of a table. Our own limit, that of the types in a catalogue.
 const SERIES_COUNT_MAX: usize = crate::catalogue::TYPE_COUNT_MAX;

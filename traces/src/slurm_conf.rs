@@ -17,12 +17,12 @@ use cell::Machine;
 use cell::queue::SlurmSettings;
 use traces_model::error::TraceError;
 use traces_model::place::Place;
+use traces_tables::input::{self, InputFile};
+use traces_tables::rows::{FIELD_BYTES_MAX, too_long};
 
 use self::nodes::Nodes;
 use crate::format::Reader;
-use crate::input::{self, InputFile};
 use crate::jobs::{Preset, machine_table};
-use crate::records::{FIELD_BYTES_MAX, too_long};
 
 const MINUTE_MS: u64 = 60_000;
 const YEAR_MS: u64 = 365 * 1440 * MINUTE_MS;

@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
+use traces_tables::input;
+use traces_tables::mapped::{Choice, TableOptions};
 
-use crate::input;
 use crate::openb::Lists;
 use crate::reading::Reading;
 
@@ -33,6 +35,17 @@ impl<'a> Source<'a> {
     /// Returns the error for this source.
     pub(crate) fn error(&self, problem: impl Into<String>) -> TraceError {
         TraceError::BadSource { given: self.given.to_owned(), problem: problem.into() }
+    }
+
+    /// Returns the parts of `--columns` about the trace's own tables, which have to name one of the `known` fields.
+    pub(crate) fn choices(&self, known: &[impl AsRef<str>]) -> Result<Vec<Choice<'_>>, TraceError> {
+        let parts = self.reading.columns.iter().flat_map(|option| option.split(','));
+        Choice::checked(parts, known).map_err(|problem| self.error(problem))
+    }
+
+    /// Returns how the tables beside the trace are read.
+    pub(crate) fn table_options(&self, read: ReadOptions) -> TableOptions {
+        TableOptions::new(self.side_columns.clone(), read)
     }
 
     /// Returns the path, which stands for `what`: `DIR` or `FILE`.
@@ -73,4 +86,10 @@ impl<'a> Source<'a> {
         }
         Ok(Lists { nodes: input::path(nodes), pods: input::path(pods) })
     }
+}
+
+/// Returns how the tables beside a trace are read, by the `--columns` in the trace's name.
+#[must_use]
+pub fn table_options(trace: &str, read: ReadOptions) -> TableOptions {
+    Source::new(trace).table_options(read)
 }

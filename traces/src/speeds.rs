@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use crate::jobs::fields::BESIDE_JOBS;
+
 pub use traces_model::speeds::{Profile, Row, Shared, Span, WorkUnit, check};
 
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_tables::input::{self, InputFile};
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::mapped::units::Kind;
+use traces_tables::mapped::{Conflict, Field, Opening, Schema, TableOptions};
+use traces_tables::records::Records;
 
-use crate::input::{self, InputFile};
-use crate::mapped::mapping::Mapping;
-use crate::mapped::units::Kind;
-use crate::mapped::{Conflict, Field, Opening, Schema, TableOptions};
-use crate::records::Records;
 use crate::remarks::Remarks;
 
 /// The other usual names are Gavel's.
@@ -35,7 +37,7 @@ const SCHEMA: Schema = Schema {
     required: &[&[KIND], &[TYPE], &[SPEED, FACTOR]],
     summed: &[SPEED, FACTOR],
     has_numeric_settings: true,
-    ..Schema::PLAIN
+    ..BESIDE_JOBS
 };
 const KIND: usize = 0;
 const TYPE: usize = 1;

@@ -9,13 +9,13 @@ use traces_model::events::Event;
 use traces_model::history::{History, HistoryOptions};
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
+use traces_tables::input::{InputHash, unreadable};
 
 use crate::cache::{Cache, Files, ParsedDoctor};
 use crate::events_of;
 use crate::format::Reader;
 use crate::google_2011::stored::{self, EventWriter};
 use crate::google_2011::{self, Spool, Spooled, Tables};
-use crate::input::{InputHash, unreadable};
 use crate::source::Source;
 
 /// What a stream of events leaves.

@@ -1,25 +1,19 @@
 //! Helpers for the tests of several readers.
 
+#[path = "../tables/src/testing.rs"]
+mod files;
+
 use std::path::Path;
 
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 
+pub(crate) use self::files::{folder_with, gzip, utf_16, zip};
+
 /// Strict and lenient reading.
 pub(crate) const STRICT: ReadOptions = ReadOptions { lenient: false };
 pub(crate) const LENIENT: ReadOptions = ReadOptions { lenient: true };
-
-/// Creates a temporary folder with these files. Their names may contain folders.
-pub(crate) fn folder_with(files: &[(&str, &[u8])]) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    for (name, bytes) in files {
-        let path = folder.path().join(name);
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(path, bytes).unwrap();
-    }
-    folder
-}
 
 /// Reads a history from files with this text. `DIR` in the source stands for their folder.
 pub(crate) fn history_of(
@@ -58,25 +52,6 @@ pub(crate) fn message(error: &TraceError, folder: &Path) -> String {
     message.replace(&format!("{}/", folder.display()), "")
 }
 
-/// Compresses bytes with gzip.
-pub(crate) fn gzip(bytes: &[u8]) -> Vec<u8> {
-    use std::io::Write;
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    encoder.write_all(bytes).unwrap();
-    encoder.finish().unwrap()
-}
-
-/// Makes a zip archive of these files.
-pub(crate) fn zip(files: &[(&str, &str)]) -> Vec<u8> {
-    use std::io::Write;
-    let mut archive = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
-    for (name, text) in files {
-        archive.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
-        archive.write_all(text.as_bytes()).unwrap();
-    }
-    archive.finish().unwrap().into_inner()
-}
-
 /// Makes a workbook of named sheets. Each is given as lines with commas between the cells.
 pub(crate) fn workbook(sheets: &[(&str, &str)]) -> Vec<u8> {
     let (mut parts, mut names, mut links) = (Vec::new(), String::new(), String::new());
@@ -108,9 +83,4 @@ pub(crate) fn workbook(sheets: &[(&str, &str)]) -> Vec<u8> {
 /// Returns what the doctor says about a history, a line for each finding.
 pub(crate) fn notes(history: &History) -> String {
     history.doctor.lines(|_| true).join("\n")
-}
-
-/// Encodes a text as UTF-16 with a byte-order mark, as PowerShell redirects output.
-pub(crate) fn utf_16(text: &str, in_order: fn(u16) -> [u8; 2]) -> Vec<u8> {
-    format!("\u{feff}{text}").encode_utf16().flat_map(in_order).collect()
 }

@@ -25,11 +25,11 @@ use traces_model::scale::Scale;
 use traces_model::submissions::{TASK_COUNT_MAX, job_of_alike};
 use traces_model::usage::Usage;
 use traces_model::usage::curves::Curves;
+use traces_tables::input::watch::{self, Aspect};
+use traces_tables::input::{self, InputFile};
 
 use crate::format::Reader;
 use crate::google_2011::tables_hash;
-use crate::input::watch::{self, Aspect};
-use crate::input::{self, InputFile};
 use crate::rules::Rules;
 use crate::source::Source;
 

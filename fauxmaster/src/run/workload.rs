@@ -69,7 +69,7 @@ impl Run {
     }
 
     pub(super) fn table_options(&self) -> TableOptions {
-        TableOptions::of(&self.trace, ReadOptions { lenient: self.lenient })
+        traces::internal::table_options(&self.trace, ReadOptions { lenient: self.lenient })
     }
 
     /// Warns of parts of `--columns` for a table that this run lacks. That is no error, because other runs of a study may have it.

@@ -1,4 +1,4 @@
-//! Tables beside a trace, checked against each other. `traces/src/mapped/tests.rs` has the forms in which they are written.
+//! Tables beside a trace, checked against each other. `traces/src/table_tests.rs` has the forms in which they are written.
 
 use std::fs;
 use std::path::Path;

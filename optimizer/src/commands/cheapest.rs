@@ -13,7 +13,7 @@ use optimizer::cheapest::advice::{AdviceOptions, Headroom};
 use optimizer::table;
 use terminal::note;
 use traces::catalogue::Catalogue;
-use traces::internal::TableOptions;
+use traces::internal::table_options;
 
 use crate::{NAME, SearchArgs, answer, watched};
 
@@ -66,7 +66,7 @@ pub(crate) fn run_cheapest(
 ) -> anyhow::Result<ExitCode> {
     let shape = &args.workload.shape;
     let reading =
-        TableOptions::of(&shape.trace.trace, traces::ReadOptions { lenient: shape.trace.lenient });
+        table_options(&shape.trace.trace, traces::ReadOptions { lenient: shape.trace.lenient });
     let catalogue = Catalogue::read_with(catalogue, &reading)?;
     ensure!(
         [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&shape.pending_allowance),

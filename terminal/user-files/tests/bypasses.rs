@@ -56,8 +56,8 @@ const READERS: &[&str] = &[
     // These call `note_input`, or read a file that has been noted.
     "experiments/src/study/inputs.rs",
     "fauxmaster/src/reading.rs",
-    "traces/src/input/file.rs",
-    "traces/src/input/watch.rs",
+    "traces/tables/src/input/file.rs",
+    "traces/tables/src/input/watch.rs",
     "traces/src/workload_file.rs",
     // These read earlier outputs, which may be replaced.
     "borgcfg/src/command/import.rs",
@@ -75,7 +75,7 @@ const READERS: &[&str] = &[
     "traces/src/export/parquet.rs",
     // These only find out what a file is.
     "experiments/src/public_traces.rs",
-    "traces/src/input/listing.rs",
+    "traces/tables/src/input/listing.rs",
     // These read files of the system or of the program itself.
     "borgcfg/src/command/dev.rs",
     "borgcfg/src/command/export.rs",

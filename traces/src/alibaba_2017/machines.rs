@@ -8,10 +8,10 @@ use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 use traces_model::submissions::Submissions;
+use traces_tables::input::InputFile;
+use traces_tables::table::{Header, Row, Table};
 
 use super::{BYTES_OF_ONE, amount};
-use crate::input::InputFile;
-use crate::table::{Header, Row, Table};
 
 const COLUMNS: &[&str] = &["time", "machine_id", "event", "detail", "cpus", "memory", "disk"];
 const TIME: usize = 0;

@@ -38,10 +38,10 @@ use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, HistoryOptions};
 use traces_model::place::Place;
 use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
+use traces_tables::input::{InputFile, InputHash, Reach, files_in, label};
+use traces_tables::table::{Header, Row, Table};
 
 use self::shared_time::{Amounts, SharedTime};
-use crate::input::{InputFile, InputHash, Reach, files_in, label};
-use crate::table::{Header, Row, Table};
 
 const MACHINES: &str = "server_event.csv";
 const TASKS: &str = "batch_task.csv";

@@ -12,10 +12,10 @@ use std::time::{Duration, SystemTime};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tempfile::NamedTempFile;
+use traces_tables::input::watch::Seen;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::Files;
-use crate::input::watch::Seen;
 
 const ENDING: &str = ".parsed";
 const DRAFT_PREFIX: &str = ".parsed-draft-";

@@ -24,10 +24,11 @@ use self::folder::Folder;
 pub(crate) use self::parsed::{ParsedCell, ParsedDoctor, ParsedHistory};
 use traces_model::doctor::ReadOptions;
 use traces_model::error::{TraceError, one_line};
+use traces_tables::input;
+use traces_tables::input::watch::{self, Aspect};
 
-use crate::input::watch::{self, Aspect};
+use crate::Reading;
 use crate::source::Source;
-use crate::{Reading, input};
 
 const FOLDER_VARIABLE: &str = "FAUXMASTER_CACHE";
 const SIZE_VARIABLE: &str = "FAUXMASTER_CACHE_SIZE";

@@ -2,11 +2,11 @@
 
 use cell::{GPU_DEVICE_COUNT_MAX, Machine};
 use traces_model::error::TraceError;
+use traces_tables::mapped::KnownLayout;
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::records::Records;
 
 use crate::jobs::machine_table::{CPU, GPU, GPU_TYPE, NAME, PRICE, RAM, TYPE};
-use crate::mapped::KnownLayout;
-use crate::mapped::mapping::Mapping;
-use crate::records::Records;
 
 /// The CSV export of instances.vantage.sh. Its `Name` is a description that several types share.
 const VANTAGE: KnownLayout = KnownLayout {

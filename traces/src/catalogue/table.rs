@@ -6,14 +6,14 @@ use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::mapped::{Conflict, Opening, Schema, TableOptions};
+use traces_tables::records::Records;
 
 use super::{Listed, TYPE_COUNT_MAX, price_lists};
-use crate::input::InputFile;
 use crate::jobs::machine_table::{self, CPU, GPU, GRES, IDLE, NAME, PEAK, TYPE};
 use crate::jobs::machines;
-use crate::mapped::mapping::Mapping;
-use crate::mapped::{Conflict, Opening, Schema, TableOptions};
-use crate::records::Records;
 
 const SCHEMA: Schema = Schema {
     prefix: "catalogue.",

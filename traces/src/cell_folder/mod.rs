@@ -21,8 +21,7 @@ use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, odd_blank, one_line, quoted};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
-
-use crate::input::{self, InputFile, InputHash, Reach};
+use traces_tables::input::{self, InputFile, InputHash, Reach};
 
 /// Maximum number of machines in a cell. Our own limit, like the next one: about a hundred times
 /// the largest trace, so that a slip of the pen (`count: 4000000000`) is an error and does not fill

@@ -85,7 +85,7 @@ fn write(
     _: &[Vec<Leaf>],
     _: &[(&str, String)],
 ) -> Result<(), &'static str> {
-    Err(crate::NO_PARQUET)
+    Err(traces_tables::rows::NO_PARQUET)
 }
 
 #[cfg(feature = "parquet")]

@@ -7,8 +7,8 @@ use cell::queue::SlurmSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use traces_model::error::TraceError;
+use traces_tables::input::InputFile;
 
-use crate::input::InputFile;
 use crate::part;
 use crate::source::Source;
 

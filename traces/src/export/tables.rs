@@ -169,11 +169,11 @@ impl Tables {
         options: &ExportOptions,
     ) -> io::Result<Self> {
         if cfg!(not(feature = "parquet")) {
-            return Err(io::Error::other(crate::NO_PARQUET));
+            return Err(io::Error::other(traces_tables::rows::NO_PARQUET));
         }
         std::os::unix::fs::DirBuilderExt::mode(fs::DirBuilder::new().recursive(true), 0o750)
             .create(folder)?;
-        if !crate::input::listed(folder).map_err(io::Error::other)?.is_empty() {
+        if !traces_tables::input::listed(folder).map_err(io::Error::other)?.is_empty() {
             return Err(io::Error::new(
                 io::ErrorKind::AlreadyExists,
                 "it has files already; name another folder",

@@ -12,11 +12,12 @@ use cell::{Band, Bytes, Capacity, Machine, MilliCpu};
 use traces_model::error::TraceError;
 use traces_model::history::History;
 use traces_model::submissions::Run;
+use traces_tables::input::find_table;
+use traces_tables::records::Records;
+use traces_tables::rows::{Layout, plain, rounded};
 
 use crate::format::{Format, Parents, Reader};
-use crate::input::find_table;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, machines};
-use crate::records::{Layout, Records, plain, rounded};
 
 pub(super) const FORMAT: Format = Format {
     takes: [true, false],

@@ -8,10 +8,11 @@ use cell::{Capacity, Machine, MilliCpu};
 use serde::Deserialize;
 use traces_model::error::TraceError;
 use traces_model::history::History;
+use traces_tables::records::parse_json;
+use traces_tables::rows::rounded;
 
 use crate::format::{Format, Reader};
 use crate::jobs::{self, JobRow, Jobs, machines};
-use crate::records::{parse_json, rounded};
 
 pub(super) const FORMAT: Format = Format {
     takes: [true, false],

@@ -1,10 +1,11 @@
 //! The entries of the formats whose readers are modules of their own, and of those that are made of other traces.
 
+use traces_tables::mapped::is_known;
+
 use crate::format::{Format, Parents, Probe, Reader};
 use crate::google_2011::{self, Tables, t0};
 use crate::jobs::fields::FIELDS;
 use crate::jobs::{self, Preset};
-use crate::mapped::is_known;
 use crate::{Workload, alibaba_2017, cell_folder, manifests, openb, swf, workload_file};
 
 pub(super) const GOOGLE_2011_T0: Format = Format {

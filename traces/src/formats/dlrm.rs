@@ -4,10 +4,10 @@
 
 use traces_model::error::TraceError;
 use traces_model::submissions::Run;
+use traces_tables::rows::rounded;
 
 use crate::format::Format;
 use crate::jobs::{self, Extra, JobRow, Preset};
-use crate::records::rounded;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

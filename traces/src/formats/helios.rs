@@ -3,12 +3,13 @@
 use cell::{Capacity, Machine};
 use traces_model::error::TraceError;
 use traces_model::history::History;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::units::instant;
+use traces_tables::records::Records;
+use traces_tables::rows::{Layout, plain};
 
 use crate::format::{Format, Reader};
-use crate::input::InputFile;
 use crate::jobs::{self, Jobs, Preset, machines};
-use crate::mapped::units::instant;
-use crate::records::{Layout, Records, plain};
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

@@ -11,11 +11,12 @@ use traces_model::error::TraceError;
 use traces_model::history::History;
 use traces_model::keys::TaskKey;
 use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
+use traces_tables::input::{InputFile, find_table};
+use traces_tables::records::{Records, parse_json};
+use traces_tables::rows::{Layout, rounded};
 
 use crate::format::{Format, Reader};
-use crate::input::{InputFile, find_table};
 use crate::jobs::{self, Jobs, Preset, machines};
-use crate::records::{Layout, Records, parse_json, rounded};
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use traces_model::doctor::{Examiner, Tally};
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
+use traces_tables::input::{InputFile, Text};
+use traces_tables::mapped::units;
+use traces_tables::rows::{Rows, Value, rounded};
 
 use crate::format::Format;
-use crate::input::{InputFile, Text};
 use crate::jobs::{self, Preset};
-use crate::mapped::units;
-use crate::records::{Rows, Value, rounded};
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

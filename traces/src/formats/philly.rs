@@ -7,12 +7,12 @@ use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_model::submissions::Run;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::units;
+use traces_tables::records::parse_json;
 
 use crate::format::{Format, Reader};
-use crate::input::InputFile;
 use crate::jobs::{self, JobRow, Jobs, Preset};
-use crate::mapped::units;
-use crate::records::parse_json;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

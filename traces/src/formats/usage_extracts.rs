@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use cell::{Bytes, Capacity, MilliCpu, Resources};
 use traces_model::error::TraceError;
 use traces_model::history::History;
+use traces_tables::input::{self, find_table};
+use traces_tables::records::Records;
+use traces_tables::rows::{Layout, rounded};
 
 use crate::format::{Format, Reader};
-use crate::input::{self, find_table};
-use crate::records::{Layout, Records, rounded};
 use crate::services::{self, Service, WINDOWS_PER_DAY, WindowUsage};
 use crate::source::Source;
 

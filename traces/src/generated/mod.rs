@@ -23,10 +23,10 @@ use traces_model::error::TraceError;
 use traces_model::history::{ActEnd, Arrival, History};
 use traces_model::scale::priority_of;
 use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
+use traces_tables::input::InputFile;
 
 use self::kinds::{Class, KINDS, Kind};
 use crate::format::{Format, Parents, Reader};
-use crate::input::InputFile;
 use crate::jobs::machines::{add_alike, of_cluster};
 use crate::scaled::scatter;
 use crate::services;

@@ -10,11 +10,11 @@ use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::events::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
 use traces_model::keys::{TaskKey, TimeUs};
+use traces_tables::input::InputFile;
+use traces_tables::table::{Row, Table};
 
 use super::fields;
 use crate::google_2011::fields::{check_scheduling_class, read_flag, read_priority};
-use crate::input::InputFile;
-use crate::table::{Row, Table};
 
 /// A row of `job_events`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,8 +6,7 @@ use traces_model::error::{TraceError, one_line};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 use traces_model::scale::{Amounts, BYTES_OF_ONE, CPU_OF_ONE, PRIORITY_MAX, SHARES_OF_ONE};
-
-use crate::table::Row;
+use traces_tables::table::Row;
 
 /// Reads the amounts in these columns.
 pub(super) fn read_amounts(
@@ -105,10 +104,10 @@ pub(super) fn read_flag(row: &Row<'_>, column: usize) -> Result<Option<bool>, Tr
 #[cfg(test)]
 mod tests {
     use cell::Unstated;
+    use traces_tables::input::InputFile;
+    use traces_tables::table::{Header, Table};
 
     use super::*;
-    use crate::input::InputFile;
-    use crate::table::{Header, Table};
 
     fn read(cpu: &'static str) -> Result<Amounts, TraceError> {
         let file = InputFile::embedded("f.csv", cpu.as_bytes());

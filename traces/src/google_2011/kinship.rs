@@ -11,10 +11,10 @@ use traces_model::error::TraceError;
 use traces_model::events::TaskEventKind;
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
+use traces_tables::input::InputHash;
 
 use super::event;
 use super::tables::Part;
-use crate::input::InputHash;
 
 /// Longest time between the end of a parent and that of its children.
 const LAG_US_MAX: TimeUs = 10_000;

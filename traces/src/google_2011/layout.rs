@@ -10,9 +10,9 @@ use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
+use traces_tables::input::{Reach, files_in, label, listed};
 
 use super::tables::{MACHINE_EVENTS, TASK_EVENTS};
-use crate::input::{Reach, files_in, label, listed};
 
 /// Returns a table's parts in order, with the names under which they are hashed.
 pub(super) fn parts(
@@ -90,5 +90,5 @@ fn missing(folder: &Path, table: &str) -> TraceError {
 }
 
 fn is_part_or_packed(name: &str) -> bool {
-    is_part(crate::input::unpacked(name))
+    is_part(traces_tables::input::unpacked(name))
 }

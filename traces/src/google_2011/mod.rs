@@ -50,8 +50,7 @@ use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::history::{History, HistoryOptions, Outside};
 use traces_model::place::Place;
-
-use crate::input::InputHash;
+use traces_tables::input::InputHash;
 
 /// Reads the cell at time 0.
 pub(crate) fn read(

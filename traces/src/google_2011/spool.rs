@@ -20,13 +20,13 @@ use traces_model::keys::{TaskKey, TimeUs, small};
 use traces_model::kinship::Kinship;
 use traces_model::place::Place;
 use traces_model::scale::Amounts;
+use traces_tables::input::unreadable;
 
 use super::Tables;
 use super::history::Builder;
 use super::write::{KINDS, code};
 use crate::cache::Files;
 use crate::format::Reader;
-use crate::input::unreadable;
 
 /// Length of a window, if the trace has at most [`WINDOW_COUNT_MAX`] of them. Each has an open file.
 const WINDOW_US: TimeUs = 2 * 3_600_000_000;

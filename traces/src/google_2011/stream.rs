@@ -13,12 +13,12 @@ use traces_model::error::TraceError;
 use traces_model::events::{Event, MachineEvent, TaskEvent};
 use traces_model::finding::FindingKind;
 use traces_model::keys::TimeUs;
+use traces_tables::input::InputHash;
 
 use super::audit::Audit;
 use super::event;
 use super::moment::Moment;
 use super::tables::Tables;
-use crate::input::InputHash;
 
 /// Number of task events that are held back to be put in order. Our guess: Google's tables need
 /// none, and joined or merged ones mix up neighbours.

@@ -9,12 +9,12 @@ use std::path::Path;
 use cell::Cell;
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_tables::input::{InputFile, InputHash, Reach, files_in, label};
+use traces_tables::table::{Header, Row, Table};
 
 use super::fields;
 use super::snapshot::{self, SnapshotMachine, SnapshotTask};
 use crate::google_2011::fields::{check_scheduling_class, read_flag, read_priority};
-use crate::input::{InputFile, InputHash, Reach, files_in, label};
-use crate::table::{Header, Row, Table};
 
 const MACHINES: &str = "cell_t0_machines.csv";
 const TASKS: &str = "cell_t0_tasks.csv";

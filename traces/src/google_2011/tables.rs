@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_tables::input::{InputFile, InputHash, label};
 
 use super::{event, layout};
 use crate::cache::Cache;
-use crate::input::{InputFile, InputHash, label};
 use crate::source::Source;
 use crate::workload_file::Header;
 

@@ -10,12 +10,12 @@ use traces_model::keys::{TaskKey, TimeUs};
 use traces_model::place::Place;
 use traces_model::scale::SHARES_OF_ONE;
 use traces_model::usage::{PARTS_OF_ONE, Usage, WINDOW_US};
+use traces_tables::input::{InputFile, InputHash};
+use traces_tables::table::Row;
 
 use super::event::{Event, Events};
 use super::fields;
 use super::tables::Part;
-use crate::input::{InputFile, InputHash};
-use crate::table::Row;
 
 /// Describes rows that would be taken for no usage at all.
 pub(crate) const INCOMPLETE: &str = "rows of usage without CPU or memory, left out";

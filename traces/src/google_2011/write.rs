@@ -25,9 +25,9 @@ use traces_model::events::{
 use traces_model::history::History;
 use traces_model::keys::{TaskKey, TimeUs};
 use traces_model::scale::{self, Scale};
+use traces_tables::input::{InputFile, InputHash, listed};
 
 use super::tables::{JOB_EVENTS, MACHINE_EVENTS, TASK_EVENTS};
-use crate::input::{InputFile, InputHash, listed};
 use crate::workload_file::{self, Header};
 
 const PART: &str = "part-00000-of-00001.csv.gz";

@@ -27,14 +27,13 @@ use traces_model::keys::{original_job, small};
 use traces_model::kinship::Kinship;
 use traces_model::place::Place;
 use traces_model::usage::Usage;
+use traces_tables::input::{Reach, files_in, label};
+use traces_tables::rows::plain;
 
 use self::rows::{Rows, Table};
 use crate::export::settings::ExportSettings;
 use crate::format::{Format, Reader};
 use crate::google_2011::Builder;
-use crate::input::{Reach, files_in, label};
-use crate::mapped::Choice;
-use crate::records::plain;
 use crate::rules::{Rules, Test};
 
 pub(crate) const FORMAT: Format = Format {
@@ -54,7 +53,7 @@ const LACKS: &str = "!";
 /// Reads the files of the folder, whose paths name their tables.
 pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Rows, TraceError> {
     let source = reader.source;
-    let choices = Choice::all_of(source, &rows::column_names())?;
+    let choices = source.choices(&rows::column_names())?;
     let is_data =
         |name: &str| [".json", ".jsonl", ".parquet", ".csv"].iter().any(|it| name.ends_with(it));
     let (mut files, mut rows) = (Vec::new(), Rows::default());

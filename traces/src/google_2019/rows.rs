@@ -12,14 +12,15 @@ use traces_model::history::JobTerms;
 use traces_model::keys::TaskKey;
 use traces_model::scale::{Amounts, Scale};
 use traces_model::usage::WINDOW_US as USAGE_WINDOW_US;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::Choice;
+use traces_tables::records::Records;
+use traces_tables::rows::{LIST_SEPARATOR, Layout, Value, items, plain, rounded};
 
 use super::runs::{self, Ending};
 use crate::export::settings::ExportSettings;
 use crate::format::Reader;
 use crate::google_2011::INCOMPLETE_USAGE;
-use crate::input::InputFile;
-use crate::mapped::Choice;
-use crate::records::{LIST_SEPARATOR, Layout, Records, Value, items, plain, rounded};
 use crate::rules::{Rules, Test};
 
 /// The tables, in the order of reading.

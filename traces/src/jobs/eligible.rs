@@ -8,12 +8,12 @@ use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::mapped::needs_order;
+use traces_tables::records::Records;
 
 use super::fields::ELIGIBLE;
 use super::read::{JobRow, Jobs};
-use crate::mapped::mapping::Mapping;
-use crate::mapped::needs_order;
-use crate::records::Records;
 
 /// What the number 1 becomes when it is read as a time.
 const ONE_SECOND_US: u64 = 1_000_000;

@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use traces_model::extra_columns::{Content, ExtraColumn, ExtraColumns, RowStart};
 use traces_model::keys::TaskKey;
+use traces_tables::mapped::units::{self, DateOrder};
+use traces_tables::records::Records;
+use traces_tables::rows::{LIST_SEPARATOR, Value};
 
 use super::read::JobRow;
-use crate::mapped::units::{self, DateOrder};
-use crate::records::{LIST_SEPARATOR, Records, Value};
 
 /// Whole numbers from here on lose digits as floats. They are ids, and are kept as text.
 const EXACT_MAX: u128 = 1 << 53;

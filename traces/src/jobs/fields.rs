@@ -1,7 +1,7 @@
 //! The fields of a table of jobs, with the usual names of their columns.
 
-use crate::mapped::units::Kind;
-use crate::mapped::{Field, Schema};
+use traces_tables::mapped::units::Kind;
+use traces_tables::mapped::{Field, Schema};
 
 pub(crate) const SCHEMA: Schema = Schema {
     prefix: "",
@@ -10,6 +10,9 @@ pub(crate) const SCHEMA: Schema = Schema {
     summed: &[DURATION],
     ..Schema::PLAIN
 };
+
+/// The defaults of the other tables, which may share a workbook with the jobs.
+pub(crate) const BESIDE_JOBS: Schema = Schema { main_table: Some(&SCHEMA), ..Schema::PLAIN };
 
 pub(crate) const FIELDS: &[Field] = &[
     Field::new("id", Kind::Text, "jobid id job jobname name vmid taskid"),

@@ -1,8 +1,7 @@
 //! Types of GPUs: those that a machine has, and the constraint of a job that asks for one.
 
 use cell::{Constraint, Machine, Predicate, Strength};
-
-use crate::records::{items, plain};
+use traces_tables::rows::{items, plain};
 
 /// Begins the attribute of a type. Its value is the number of such GPUs, or `true` if that is not stated.
 const PREFIX: &str = "gpu-type/";

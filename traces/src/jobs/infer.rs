@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::internal::expand_host_list;
 use cell::{Capacity, Machine, MilliCpu};
 use traces_model::submissions::{Run, TASK_COUNT_MAX};
+use traces_tables::rows::items;
 
 use super::machines::{COUNT_MAX, add_alike, add_node, divided, join_partition};
 use super::read::{JobRow, Jobs};
 use super::{features, gpu_types};
-use crate::records::items;
 
 /// GPUs of a node, where nothing else tells: those of the usual servers.
 const GPUS_OF_A_NODE: u64 = 8;

@@ -8,6 +8,12 @@ use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::mapped::units::Kind;
+use traces_tables::mapped::{Choice, Field, Opening, Schema};
+use traces_tables::records::Records;
+use traces_tables::rows::{items, plain, too_long};
 
 use super::machines::{
     COUNT_MAX, add_alike, add_node, divided, gpus_of_a_node, join_partition, set_type,
@@ -18,11 +24,7 @@ use super::preset::Preset;
 use super::read::choices;
 use super::{features, gpu_types};
 use crate::format::Reader;
-use crate::input::InputFile;
-use crate::mapped::mapping::Mapping;
-use crate::mapped::units::Kind;
-use crate::mapped::{Choice, Field, Opening, Schema};
-use crate::records::{Records, items, plain, too_long};
+use crate::jobs::fields::BESIDE_JOBS;
 use crate::slurm_conf::{self, listings};
 
 pub(crate) const SCHEMA: Schema = Schema {
@@ -32,7 +34,7 @@ pub(crate) const SCHEMA: Schema = Schema {
     summed: &[COUNT, CPU, GPU],
     is_inventory: true,
     layouts: &listings::LAYOUTS,
-    ..Schema::PLAIN
+    ..BESIDE_JOBS
 };
 
 const FIELDS: &[Field] = &[

@@ -11,7 +11,6 @@ use super::offer::{self, Offer, add_spare};
 use super::{features, gpu_types};
 use crate::catalogue::Catalogue;
 use crate::format::Reader;
-use crate::mapped::TableOptions;
 use crate::reading::MachineForm;
 use crate::source::Source;
 
@@ -251,7 +250,7 @@ pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>
     }
     if let Some(path) = &source.reading.catalogue {
         let catalogue =
-            Catalogue::read_with(path, &TableOptions::of(source.given, reader.examiner.options()))?;
+            Catalogue::read_with(path, &source.table_options(reader.examiner.options()))?;
         // Readers look for partitions and features on every machine, and `--slurm-conf` can add features.
         let listed = catalogue.types.iter().map(|listed| &listed.machine);
         let needs_attributes = source.reading.slurm_conf.is_some()

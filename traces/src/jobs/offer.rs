@@ -2,9 +2,9 @@
 
 use cell::Machine;
 use cell::cost::Terms;
+use traces_tables::mapped::units;
 
 use super::machines::add_alike;
-use crate::mapped::units;
 
 /// The keys of `--cluster`, in the order of their fields in a table.
 pub(super) const KEYS: [&str; 6] = ["price", "boot", "idle", "peak", "spot", "max"];

@@ -3,11 +3,11 @@
 use traces_model::doctor::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
+use traces_tables::mapped::{look_like_day_numbers, pasteable};
 
 use super::build::{DATE_US_MIN, DAY_US};
 use super::preset::Extra;
 use super::read::{JobRow, Jobs};
-use crate::mapped::{look_like_day_numbers, pasteable};
 
 const SECOND_US: u64 = 1_000_000;
 const HOUR_US: u64 = 3600 * SECOND_US;

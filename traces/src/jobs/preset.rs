@@ -6,10 +6,10 @@ use cell::Band;
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
+use traces_tables::mapped::{Choice, OwnRows};
+use traces_tables::records::Records;
 
 use super::read::{JobRow, Jobs};
-use crate::mapped::{Choice, OwnRows};
-use crate::records::Records;
 
 /// The further columns that a format reads itself, by their place in [`Preset::extra`].
 pub(crate) struct Extra<'a> {

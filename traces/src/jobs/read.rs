@@ -13,6 +13,12 @@ use traces_model::history::ActEnd;
 use traces_model::place::Place;
 use traces_model::scale::priority_of;
 use traces_model::submissions::Run;
+use traces_tables::input::{InputFile, Reach, files_in, label};
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::mapped::units::DateOrder;
+use traces_tables::mapped::{Choice, Opening, with_date_order};
+use traces_tables::records::Records;
+use traces_tables::rows::items;
 
 use super::eligible::EligibleColumn;
 use super::extra_columns::ExtraRows;
@@ -24,11 +30,6 @@ use super::fields::{
 use super::preset::{Extra, Preset};
 use super::{machine_table, plausibility};
 use crate::format::Reader;
-use crate::input::{InputFile, Reach, files_in, label};
-use crate::mapped::mapping::Mapping;
-use crate::mapped::units::DateOrder;
-use crate::mapped::{Choice, Opening, with_date_order};
-use crate::records::{Records, items};
 
 /// Beginnings of the states of a job that did not finish.
 const FAILED: [&str; 10] =
@@ -177,7 +178,7 @@ pub(crate) struct Jobs {
 
 /// Returns the user's choices for jobs and for machines.
 pub(super) fn choices<'a>(reader: &Reader<'a>) -> Result<Vec<Choice<'a>>, TraceError> {
-    Choice::all_of(reader.source, &[SCHEMA.choosable(), machine_table::SCHEMA.choosable()].concat())
+    reader.source.choices(&[SCHEMA.choosable(), machine_table::SCHEMA.choosable()].concat())
 }
 
 /// Lists the files of a table that is a folder. Spark and Arrow begin the names of their own files with `_`.

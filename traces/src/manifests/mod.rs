@@ -60,8 +60,8 @@ use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, one_line, quoted};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
+use traces_tables::input::{self, InputFile, InputHash, Reach};
 
-use crate::input::{self, InputFile, InputHash, Reach};
 use pile::Pile;
 use take::Taker;
 pub use tree::{Spot, Tree};

@@ -8,6 +8,7 @@ use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
+use traces_tables::input::InputFile;
 
 use super::dump::Object;
 use super::fault::Fault;
@@ -16,7 +17,6 @@ use super::objects::{Reading, identity, is_admitted, missing, other_hook};
 use super::pile::Pile;
 use super::tree::{Spot, Tree};
 use super::{assemble, eviction, row};
-use crate::input::InputFile;
 
 /// Files of a Helm chart beside its templates.
 const CHART: [&str; 2] = ["Chart.yaml", "values.yaml"];

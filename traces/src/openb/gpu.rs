@@ -7,9 +7,9 @@ use cell::{
 };
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
+use traces_tables::table::Row;
 
 use super::{GPU_COUNT, GPU_MODEL, Oddity, POD_GPU_MILLI, POD_GPU_SPEC, read_amount};
-use crate::table::Row;
 
 /// Types of the nodes' GPUs. Types that differ only in letter case are the same; the first node
 /// that has a type decides its spelling.

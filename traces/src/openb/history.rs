@@ -16,10 +16,10 @@ use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, HistoryOptions};
 use traces_model::submissions::{Run, Submission, Submissions};
+use traces_tables::input::InputHash;
+use traces_tables::table::{Row, Table};
 
 use super::{Lists, Models, Oddity, USER, open_pods, read_nodes, read_pods};
-use crate::input::InputHash;
-use crate::table::{Row, Table};
 
 /// Columns of a pod list with times. The first seven say what a pod asks for.
 pub(super) const POD_COLUMNS: &[&str] = &[

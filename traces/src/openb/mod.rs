@@ -32,12 +32,12 @@ pub(crate) use self::history::history;
 use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
+use traces_tables::input::{InputFile, InputHash};
+use traces_tables::table::{Header, Row, Table};
 
 use crate::format::Reader;
-use crate::input::{InputFile, InputHash};
 use crate::jobs::machines::of_cluster;
 use crate::other_traces;
-use crate::table::{Header, Row, Table};
 
 /// Attribute that contains the type of a machine's GPUs.
 const GPU_MODEL: &str = "gpu_model";

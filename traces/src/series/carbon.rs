@@ -4,11 +4,11 @@ use cell::cost::Series;
 use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
 use traces_model::history::History;
+use traces_tables::input::{self, InputFile};
+use traces_tables::mapped::units::Kind;
+use traces_tables::mapped::{Field, Opening, Schema, Table, pasteable, with_date_order, words};
 
 use super::{SeriesOptions, TIME_FIELD, clock, read_samples, series_of, value_columns};
-use crate::input::{self, InputFile};
-use crate::mapped::units::Kind;
-use crate::mapped::{Field, Opening, Schema, Table, pasteable, with_date_order, words};
 use crate::remarks::Remarks;
 
 /// The intensity has no usual name, because a table with several intensities needs the user's choice.

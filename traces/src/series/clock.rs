@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use traces_model::error::{TraceError, quoted};
 use traces_model::history::History;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::{look_like_day_numbers, units};
 
 use super::{Samples, SeriesOptions};
-use crate::input::InputFile;
 use crate::jobs::DATE_US_MIN;
-use crate::mapped::{look_like_day_numbers, units};
 
 const DAY_US: u64 = 86_400_000_000;
 

@@ -7,10 +7,10 @@ use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
+use traces_tables::mapped::{Choice, Table, listed, pasteable};
+use traces_tables::rows::plain;
 
 use super::{NamedColumn, SCHEMA, SeriesOptions, read_numbers, value_columns};
-use crate::mapped::{Choice, Table, listed, pasteable};
-use crate::records::plain;
 use crate::remarks::Remarks;
 
 /// Reads the number of available machines over time, for each spot type that has a column.

@@ -5,13 +5,14 @@
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::KnownLayout;
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::records::{Converted, ConvertedRow, Records};
+use traces_tables::rows::Rows;
 
 use crate::gres;
-use crate::input::InputFile;
 use crate::jobs::machine_table::{CPU, GRES, NAME, PARTITION, RAM};
-use crate::mapped::KnownLayout;
-use crate::mapped::mapping::Mapping;
-use crate::records::{Converted, ConvertedRow, Records, Rows};
 
 pub(crate) const ADVICE: &str = "run `sinfo --Node --format='%N|%R|%c|%m|%G|%f'`";
 

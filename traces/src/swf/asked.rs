@@ -3,13 +3,13 @@
 use cell::{Bytes, Machine};
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_tables::input::InputFile;
+use traces_tables::mapped::Choice;
+use traces_tables::mapped::units::Kind;
+use traces_tables::rows::rounded;
 
 use super::{COLUMNS, Line, MEMORY, PARTITION};
-use crate::input::InputFile;
 use crate::jobs::machines::Partitions;
-use crate::mapped::Choice;
-use crate::mapped::units::Kind;
-use crate::records::rounded;
 use crate::source::Source;
 
 /// The fields that a user named, by their positions from 0.
@@ -23,9 +23,7 @@ pub(super) struct Asked {
 impl Asked {
     pub(super) fn of(source: &Source<'_>) -> Result<Self, TraceError> {
         let mut asked = Self::default();
-        for Choice { field, column, unit } in
-            Choice::all_of(source, &["ram", "job-ram", "partition"])?
-        {
+        for Choice { field, column, unit } in source.choices(&["ram", "job-ram", "partition"])? {
             let wrong =
                 |problem: &str| source.error(format!("--columns {field}={column}: {problem}"));
             let position = column.parse::<usize>().ok().and_then(|it| it.checked_sub(1));

@@ -36,14 +36,14 @@ use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, Start, TaskNumber};
 use traces_model::place::Place;
 use traces_model::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
+use traces_tables::input::{InputFile, Text};
+use traces_tables::table::{Header, Row, Table};
 
 use self::asked::Asked;
 use self::header::Size;
 use crate::format::Reader;
-use crate::input::{InputFile, Text};
 use crate::jobs::machines::{self, Partitions, Room};
 use crate::reading::MachineForm;
-use crate::table::{Header, Row, Table};
 
 const COLUMNS: &[&str] = &[
     "job_number",

@@ -9,15 +9,16 @@ use traces_model::history::History;
 use traces_model::place::Place;
 use traces_model::usage::Usage;
 use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
-
-use crate::input::{self, InputFile, InputHash};
-use crate::jobs::DATE_US_MIN;
-use crate::mapped::mapping::Mapping;
-use crate::mapped::units::Kind;
-use crate::mapped::{
+use traces_tables::input::{self, InputFile, InputHash};
+use traces_tables::mapped::mapping::Mapping;
+use traces_tables::mapped::units::Kind;
+use traces_tables::mapped::{
     Conflict, Field, Opening, Schema, TableOptions, look_like_day_numbers, with_date_order,
 };
-use crate::records::Records;
+use traces_tables::records::Records;
+
+use crate::jobs::DATE_US_MIN;
+use crate::jobs::fields::BESIDE_JOBS;
 
 const SCHEMA: Schema = Schema {
     prefix: "usage.",
@@ -31,7 +32,7 @@ const SCHEMA: Schema = Schema {
     required: &[&[ID, SERVICE], &[TIME], &[CPU], &[RAM]],
     summed: &[CPU],
     has_measured_amounts: true,
-    ..Schema::PLAIN
+    ..BESIDE_JOBS
 };
 const ID: usize = 0;
 const SERVICE: usize = 1;

@@ -2,8 +2,8 @@
 //!
 //! Source: sacct(1).
 
-use crate::mapped::units;
-use crate::records::plain;
+use traces_tables::mapped::units;
+use traces_tables::rows::plain;
 
 /// What a column holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,10 +8,10 @@ use std::ops::Range;
 use traces_model::doctor::{Examiner, Tally};
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
+use traces_tables::input::{InputFile, Text};
+use traces_tables::rows::{FIELD_BYTES_MAX, Rows, Value, plain, rounded};
 
 use super::columns::{self, Content};
-use crate::input::{InputFile, Text};
-use crate::records::{FIELD_BYTES_MAX, Rows, Value, plain, rounded};
 
 /// Our own limits: lines above the header, lines of one row, rows that show the columns without a header, columns, and
 /// steps of the search for the end of free text.

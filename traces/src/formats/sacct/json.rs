@@ -6,9 +6,9 @@
 use serde::Deserialize;
 use serde_json::Value;
 use traces_model::error::{TraceError, quoted};
-
-use crate::input::InputFile;
-use crate::records::{Converted, ConvertedRow, Rows, parse_json};
+use traces_tables::input::InputFile;
+use traces_tables::records::{Converted, ConvertedRow, parse_json};
+use traces_tables::rows::Rows;
 
 /// Slurm's `NO_VAL`. It and the next number, `INFINITE`, stand for no value.
 const NO_VALUE: u64 = 0xffff_fffe;

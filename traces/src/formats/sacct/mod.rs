@@ -14,12 +14,12 @@ use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
+use traces_tables::mapped::units::Kind;
+use traces_tables::rows::rounded;
 
 use crate::format::{Format, Probe};
 use crate::gres;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, components};
-use crate::mapped::units::Kind;
-use crate::records::rounded;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     ["sacct", "sacct:[NODES,]JOBS", "the history of a Slurm cluster, from `sacct` and `sinfo`"],

@@ -1,0 +1,182 @@
+//! Which column of a table holds which field, and in which unit. `find` decides that, and `values` reads numbers by it.
+
+mod find;
+mod values;
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+
+use traces_model::error::TraceError;
+
+use super::schema::{Field, KnownLayout};
+use super::units::{self, DateOrder, Kind, Unit};
+use crate::records::Records;
+use crate::rows::Value;
+
+/// The unit of a spreadsheet's day numbers.
+const SERIAL: Unit = ("serial", 8.64e10);
+
+struct Mapped {
+    /// The column, or else the value of all rows.
+    from: Result<usize, String>,
+    unit: Option<Unit>,
+    /// Whether a choice states the unit, which then holds against the table.
+    is_unit_chosen: bool,
+    order: Option<DateOrder>,
+    /// Whether a bare number is seconds.
+    takes_seconds: bool,
+    /// The first currency among the values.
+    currency: OnceCell<&'static str>,
+}
+
+/// The columns of a list of fields.
+pub struct Mapping {
+    prefix: &'static str,
+    fields: Vec<Field>,
+    mapped: Vec<Option<Mapped>>,
+    /// Fields that a choice `FIELD=-` leaves out.
+    ignored: Vec<usize>,
+    /// Fields that keep their column only if all its values can be read.
+    tentative: Vec<usize>,
+    /// The known layout that the table has, if any.
+    pub layout: Option<&'static KnownLayout>,
+    /// How dates such as 01/02/2024 are read, if that is settled.
+    pub order: Option<DateOrder>,
+    /// The row below the header, in a csv file or a workbook.
+    first_row: Vec<String>,
+    has_row_of_units: bool,
+}
+
+impl Mapping {
+    /// Returns the name of a field in `--columns`.
+    pub(crate) fn option_name(&self, field: usize) -> String {
+        format!("{}{}", self.prefix, self.fields[field].name)
+    }
+
+    /// Returns the position of a field's column; `None` if the field has none.
+    #[inline]
+    pub fn column(&self, field: usize) -> Option<usize> {
+        self.mapped[field].as_ref()?.from.as_ref().ok().copied()
+    }
+
+    pub(super) fn mapped_count(&self) -> usize {
+        self.mapped.iter().flatten().count()
+    }
+
+    pub(super) const fn has_row_of_units(&self) -> bool {
+        self.has_row_of_units
+    }
+
+    /// Whether a field has no column, although nobody has asked to leave it out.
+    pub(super) fn is_open(&self, field: usize) -> bool {
+        !self.has(field) && !self.ignored.contains(&field)
+    }
+
+    pub(super) fn reads(&self, column: usize) -> bool {
+        (0..self.fields.len()).any(|field| self.column(field) == Some(column))
+    }
+
+    /// Whether a column is that of a time or a number.
+    pub(super) fn holds_numbers(&self, column: usize) -> bool {
+        (0..self.fields.len()).any(|field| {
+            self.column(field) == Some(column) && self.fields[field].kind != Kind::Text
+        })
+    }
+
+    /// Whether the first row allows that an unread column has times or numbers.
+    pub(super) fn may_hold_numbers(&self, column: usize) -> bool {
+        let first = self.first_row.get(column).filter(|_| !self.has_row_of_units);
+        first.is_none_or(|text| {
+            !text.starts_with(char::is_alphabetic)
+                || Value::Text(text).stated() == Value::Missing
+                || units::instant(text, None).is_ok()
+        })
+    }
+
+    pub(super) fn has_empty_field(&self, records: &Records<'_>) -> bool {
+        (0..self.fields.len()).any(|field| self.is_empty(records, field))
+    }
+
+    pub(super) fn has_no_text(&self, records: &Records<'_>) -> bool {
+        (0..self.fields.len()).all(|field| {
+            self.fields[field].kind != Kind::Text || self.value(records, field) == Value::Missing
+        })
+    }
+
+    /// Whether a column or a constant gives the field.
+    #[inline]
+    pub fn has(&self, field: usize) -> bool {
+        self.mapped[field].is_some()
+    }
+
+    /// Whether a field has a column, and nothing states its unit.
+    pub fn lacks_unit(&self, field: usize) -> bool {
+        self.mapped[field].as_ref().is_some_and(|it| it.from.is_ok() && it.unit.is_none())
+    }
+
+    /// Whether a field has a column that has no value in this row.
+    #[inline]
+    pub fn is_empty(&self, records: &Records<'_>, field: usize) -> bool {
+        self.has(field) && self.value(records, field).stated() == Value::Missing
+    }
+
+    /// Returns the mapping in the form of `--columns`.
+    pub fn written(&self, records: &Records<'_>) -> String {
+        let mapped = self.fields.iter().zip(&self.mapped).filter_map(|(field, mapped)| {
+            let Mapped { from, unit, .. } = mapped.as_ref()?;
+            let from = from.as_ref().map_or_else(|value| value, |&at| &records.rows.names()[at]);
+            // Watts and prices per hour go without saying.
+            let unit = unit.filter(|(_, size)| {
+                !matches!((field.kind, size), (Kind::Price | Kind::Watts, 1.0))
+            });
+            let unit = unit.map(|unit| format!(":{}", units::shown(unit.0))).unwrap_or_default();
+            Some(format!("{}{}={from}{unit}", self.prefix, field.name))
+        });
+        mapped.collect::<Vec<_>>().join(",")
+    }
+
+    /// Returns a field of the current row.
+    #[inline]
+    pub fn value<'a>(&'a self, records: &'a Records<'_>, field: usize) -> Value<'a> {
+        match self.mapped[field].as_ref().map(|it| &it.from) {
+            None => Value::Missing,
+            Some(Ok(column)) => records.rows.get(*column),
+            Some(Err(value)) => Value::Text(value),
+        }
+    }
+
+    /// Returns the name by which messages call a field's column.
+    pub fn column_name<'a>(&'a self, records: &'a Records<'_>, field: usize) -> &'a str {
+        match self.mapped[field].as_ref().map(|it| &it.from) {
+            Some(Ok(column)) => &records.rows.names()[*column],
+            Some(Err(_)) | None => self.fields[field].name,
+        }
+    }
+
+    /// Returns an error that begins with the field's value.
+    pub fn error(&self, records: &Records<'_>, field: usize, problem: &str) -> TraceError {
+        let problem = match self.value(records, field) {
+            Value::Missing => problem.to_owned(),
+            value @ (Value::Text(_)
+            | Value::Int(_)
+            | Value::Float(_)
+            | Value::Instant(_)
+            | Value::Duration(_)) => {
+                format!("{} {problem}", value.quoted())
+            }
+        };
+        records.place().field(self.column_name(records, field), problem)
+    }
+
+    /// Returns a name; `None` if it is blank.
+    #[inline]
+    pub fn name<'a>(&'a self, records: &'a Records<'_>, field: usize) -> Option<Cow<'a, str>> {
+        self.value(records, field).text()
+    }
+
+    /// Returns a text; `None` if it is missing in any notation.
+    #[inline]
+    pub fn text<'a>(&'a self, records: &'a Records<'_>, field: usize) -> Option<Cow<'a, str>> {
+        self.value(records, field).stated().text()
+    }
+}

@@ -1,0 +1,324 @@
+//! Decides which column holds which field, and in which unit.
+
+use std::cell::OnceCell;
+
+use cell::Band;
+use traces_model::error::{TraceError, quoted};
+
+use super::{Mapped, Mapping, SERIAL};
+use crate::mapped::units::{DEVICE_WORDS, DateOrder, Kind};
+use crate::mapped::{Choice, Field, Opening, pasteable};
+use crate::records::Records;
+use crate::rows::{Value, plain};
+
+/// A tentative price above this is more likely that of a purchase. The dearest cloud machines cost some hundred dollars an hour.
+const HOURLY_PRICE_MAX: f64 = 1000.0;
+
+/// Returns a cell of a row of units without its brackets.
+fn unbracketed(cell: &str) -> &str {
+    cell.trim_matches(['(', ')', '[', ']', ' ']).trim_start_matches("in ")
+}
+
+/// Whether a cell of a row of units says nothing that changes a value, as `#` or `yyyy-mm-dd`.
+fn is_neutral(unit: &str) -> bool {
+    let letters = plain(unit);
+    let words = [
+        "count", "number", "utc", "date", "time", "datetime", "iso", "x", "factor", "relative",
+        "na",
+    ];
+    letters.is_empty() && !unit.contains('%')
+        || words.iter().chain(&DEVICE_WORDS).any(|word| *word == letters)
+        || letters.contains("yy")
+        || letters.contains("hmm")
+}
+
+impl Mapping {
+    /// Takes the user's choices, else those of a format or a known layout where the table has their columns, else the usual
+    /// names. The fields `unguessed` get no column by its name.
+    pub(in crate::mapped) fn find(
+        opening: &Opening<'_>,
+        records: &mut Records<'_>,
+        unguessed: &[usize],
+    ) -> Result<Self, TraceError> {
+        let schema = opening.schema;
+        let user: Vec<Choice<'_>> = schema.own(opening.user).collect();
+        let layout = schema.layouts.iter().find(|layout| layout.fits(records.rows.names()));
+        let of_layout =
+            layout.iter().flat_map(|layout| layout.columns).filter_map(|text| Choice::parse(text));
+        let defaults: Vec<Choice<'_>> = schema.own(opening.defaults).chain(of_layout).collect();
+        // One order holds for all dates of a table.
+        let stated_order = user.iter().find_map(|choice| match choice.unit? {
+            "dmy" => Some(DateOrder::DayFirst),
+            "mdy" => Some(DateOrder::MonthFirst),
+            _ => None,
+        });
+        let mut mapping = Self {
+            prefix: schema.prefix,
+            fields: schema.fields.to_vec(),
+            mapped: Vec::new(),
+            ignored: Vec::new(),
+            tentative: Vec::new(),
+            layout,
+            order: stated_order.or(opening.order),
+            first_row: records.rows.peek(),
+            has_row_of_units: false,
+        };
+
+        for (position, field) in schema.fields.iter().enumerate() {
+            let is_its = |choice: &&Choice<'_>| choice.field == field.name;
+            let mut choice = user.iter().find(is_its).copied();
+            for default in defaults.iter().filter(is_its) {
+                if choice.is_none()
+                    && (default.column == "-" || records.column(default.column)?.is_some())
+                {
+                    choice = Some(*default);
+                }
+            }
+            let mapped = match choice {
+                Some(Choice { column: "-", .. }) => {
+                    mapping.ignored.push(position);
+                    None
+                }
+                Some(choice) => Some(mapping.map(field, choice, records)?),
+                None if unguessed.contains(&position) => None,
+                None => mapping.guess(position, opening, records)?,
+            };
+            mapping.mapped.push(mapped);
+        }
+
+        // Without a required field the table would fail anyway, and the error about the value says more.
+        for group in schema.required {
+            if group.iter().all(|field| !mapping.has(*field) || mapping.tentative.contains(field)) {
+                mapping.tentative.retain(|field| !group.contains(field));
+            }
+        }
+        mapping.take_row_of_units(records)?;
+        mapping.doubt_seconds(&user);
+        Ok(mapping)
+    }
+
+    /// Maps a field to the column whose name fits best.
+    fn guess(
+        &mut self,
+        position: usize,
+        opening: &Opening<'_>,
+        records: &mut Records<'_>,
+    ) -> Result<Option<Mapped>, TraceError> {
+        let field = self.fields[position];
+        let names = records.rows.names();
+        let candidates = names.iter().filter_map(|name| {
+            let found = field.matches(name)?;
+            let is_chosen =
+                |choice: &Choice<'_>| choice.is_of_a_field() && plain(choice.column) == plain(name);
+            // A column that was chosen for one field is not also guessed to be another.
+            if opening.schema.own(opening.user).any(|choice| is_chosen(&choice)) {
+                return None;
+            }
+            // Released versions also passed over a name that was chosen in another table.
+            let is_tentative = found.is_tentative || opening.user.iter().any(is_chosen);
+            let is_repeated = || names.iter().filter(|other| *other == name).nth(1).is_some();
+            (!is_tentative || !is_repeated()).then(|| (is_tentative, found.rank, name.clone()))
+        });
+        let Some((is_tentative, _, column)) = candidates.min() else { return Ok(None) };
+        self.tentative.extend(is_tentative.then_some(position));
+        self.map(&field, Choice { field: field.name, column: &column, unit: None }, records)
+            .map(Some)
+    }
+
+    /// Adds a field for a column that the reader has picked itself, and returns the field's position.
+    pub fn add(
+        &mut self,
+        field: Field,
+        column: &str,
+        records: &mut Records<'_>,
+    ) -> Result<usize, TraceError> {
+        records.column(column)?.ok_or_else(|| records.lacks(column, ""))?;
+        let mapped = self.map(&field, Choice { field: field.name, column, unit: None }, records)?;
+        self.fields.push(field);
+        self.mapped.push(Some(mapped));
+        self.take_row_of_units(records)?;
+        Ok(self.fields.len() - 1)
+    }
+
+    fn map(
+        &self,
+        field: &Field,
+        Choice { column, unit, .. }: Choice<'_>,
+        records: &mut Records<'_>,
+    ) -> Result<Mapped, TraceError> {
+        let is_number = column.starts_with(|c: char| c.is_ascii_digit());
+        let is_word = || {
+            ["true", "false"]
+                .into_iter()
+                .chain(Band::ALL.map(Band::name))
+                .any(|word| word == column)
+        };
+        let from = match records.column(column)? {
+            Some(position) => Ok(position),
+            None if is_number || is_word() => Err(column.to_owned()),
+            None => return Err(records.lacks(column, "")),
+        };
+        let mut mapped = Mapped {
+            from,
+            unit: None,
+            is_unit_chosen: unit.is_some(),
+            order: self.order,
+            takes_seconds: true,
+            currency: OnceCell::new(),
+        };
+        match (unit, &mapped.from) {
+            (Some("dmy"), _) if field.kind == Kind::Instant => {
+                mapped.order = Some(DateOrder::DayFirst)
+            }
+            (Some("mdy"), _) if field.kind == Kind::Instant => {
+                mapped.order = Some(DateOrder::MonthFirst)
+            }
+            (Some("serial"), _) if field.kind == Kind::Instant => mapped.unit = Some(SERIAL),
+            (Some(unit), _) => {
+                let known = field.kind.unit_names();
+                let problem = format!(
+                    "{} is no unit of `{}{}`: {known}",
+                    quoted(unit),
+                    self.prefix,
+                    field.name
+                );
+                let wrong = || records.place().field(column, problem);
+                mapped.unit = Some(field.kind.unit(unit).ok_or_else(wrong)?);
+            }
+            (None, Ok(position)) => {
+                let header = &records.rows.names()[*position];
+                let bracketed = header
+                    .split(['(', '['])
+                    .skip(1)
+                    .map(unbracketed)
+                    .find(|text| text.contains('/'));
+                if let Some(unit) = bracketed.filter(|unit| {
+                    matches!(field.kind, Kind::Price | Kind::Speed)
+                        && field.kind.unit(unit).is_none()
+                }) && field.matches(header).is_none()
+                {
+                    let (name, units) = (
+                        format!("{}{}={}", self.prefix, field.name, pasteable(header)),
+                        field.kind.unit_names(),
+                    );
+                    let advice = format!(
+                        "convert the values, or take them as they are with --columns {name}:PERIOD, one of {units}"
+                    );
+                    return Err(records
+                        .place()
+                        .field(header, format!("{} is no known unit: {advice}", quoted(unit))));
+                }
+                let after_usual_name = field.matches(header).and_then(|found| found.unit);
+                mapped.unit = after_usual_name.or_else(|| {
+                    [header, column].into_iter().find_map(|name| field.kind.unit_in_name(name))
+                });
+            }
+            (None, Err(_)) => {}
+        }
+        Ok(mapped)
+    }
+
+    /// Takes the units from the first row, if that has no number, and has a unit in a column of numbers.
+    fn take_row_of_units(&mut self, records: &Records<'_>) -> Result<(), TraceError> {
+        let has_digits = |cell: &String| {
+            cell.to_lowercase()
+                .replace("co2", "")
+                .replace("1/", "")
+                .contains(|c: char| c.is_ascii_digit())
+        };
+        if self.first_row.iter().any(has_digits) {
+            return Ok(());
+        }
+        let numeric = (0..self.fields.len()).filter(|&field| self.fields[field].kind != Kind::Text);
+        let cells: Vec<(usize, String)> = numeric
+            .filter_map(|field| {
+                Some((field, unbracketed(self.first_row.get(self.column(field)?)?).to_owned()))
+            })
+            .collect();
+        let has_only_dashes = Some(self.first_row.concat())
+            .is_some_and(|row| !row.is_empty() && row.bytes().all(|sign| sign == b'-'));
+        self.has_row_of_units = has_only_dashes
+            || cells.iter().any(|(field, cell)| {
+                Value::Text(cell).stated() != Value::Missing
+                    && (is_neutral(cell) || self.fields[*field].kind.unit(cell).is_some())
+            });
+        if !self.has_row_of_units {
+            return Ok(());
+        }
+
+        for (field, cell) in cells {
+            let (kind, name) = (self.fields[field].kind, self.option_name(field));
+            let column = self.column_name(records, field).to_owned();
+            let Some(mapped) = self.mapped[field].as_mut().filter(|mapped| !mapped.is_unit_chosen)
+            else {
+                continue;
+            };
+            let problem = match kind.unit(if cell == "%" { "percent" } else { &cell }) {
+                Some(unit) if mapped.unit.is_none_or(|of_header| of_header == unit) => {
+                    mapped.unit = Some(unit);
+                    continue;
+                }
+                _ if is_neutral(&cell) || matches!(kind, Kind::Count | Kind::Number) => continue,
+                Some(_) => "differs from the header's unit",
+                None => "is no known unit",
+            };
+            let (option, units) = (pasteable(&column), kind.unit_names());
+            let advice = format!("state it with --columns {name}={option}:UNIT, as one of {units}");
+            return Err(records.place().field(
+                &column,
+                format!("{} below the header {problem}; {advice}", quoted(&cell)),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whoever writes times in milliseconds may well write durations so. Then bare numbers are not taken for seconds.
+    fn doubt_seconds(&mut self, user: &[Choice<'_>]) {
+        let is_finer = |choice: &Choice<'_>| {
+            choice
+                .unit
+                .and_then(|unit| Kind::Instant.unit(unit))
+                .is_some_and(|(_, size)| size < 1e6)
+                && self
+                    .fields
+                    .iter()
+                    .any(|field| field.name == choice.field && field.kind == Kind::Instant)
+        };
+        if user.iter().any(is_finer) {
+            self.mapped
+                .iter_mut()
+                .flatten()
+                .for_each(|mapped| mapped.takes_seconds = mapped.from.is_err());
+        }
+    }
+
+    pub(in crate::mapped) fn has_tentative(&self) -> bool {
+        !self.tentative.is_empty()
+    }
+
+    /// Reads the table to its end, and returns the tentative fields that have a missing or wrong value.
+    pub(in crate::mapped) fn unreadable_tentative(&self, records: &mut Records<'_>) -> Vec<usize> {
+        let mut unreadable = Vec::new();
+        if self.has_row_of_units {
+            records.rows.advance();
+        }
+        while let Some(row) = records.rows.advance() {
+            if row.is_err() || crate::mapped::totals::Totals::label(records, self).is_some() {
+                continue;
+            }
+            for &field in
+                self.tentative.iter().filter(|&&field| self.fields[field].kind != Kind::Text)
+            {
+                let is_price = self.fields[field].kind == Kind::Price;
+                let most = if is_price { HOURLY_PRICE_MAX } else { f64::MAX };
+                let is_sound = self.number(records, field).is_ok_and(|number| {
+                    number.map_or(is_price, |number| (0.0..=most).contains(&number))
+                });
+                if !is_sound && !unreadable.contains(&field) {
+                    unreadable.push(field);
+                }
+            }
+        }
+        unreadable
+    }
+}
