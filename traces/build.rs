@@ -6,8 +6,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::{fs, io};
 
-const SOURCES: [&str; 7] = [
+const SOURCES: &[&str] = &[
     "src",
+    "kube/src",
     "model/src",
     "tables/src",
     "data",

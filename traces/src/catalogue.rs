@@ -5,23 +5,25 @@ mod table;
 
 use std::ops::Range;
 
-use cell::{Attributes, Cell, Machine, MachineId, TaskState};
+use cell::{Attributes, Cell, Machine, MachineId};
+use traces_model::catalogue::{price_of, set_machines};
 use traces_model::doctor::{Doctor, Examiner};
 use traces_model::error::TraceError;
 use traces_model::history::{History, What};
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::TableOptions;
 
+pub use traces_model::catalogue::Listed;
+
+use traces_kube::offered::{OfferedNode, Offering};
+
 use crate::jobs::gigabytes::{self, Request};
 use crate::jobs::machines;
 use crate::jobs::offer::add_spare;
-use crate::manifests::offered::{OfferedNode, Offering};
 use crate::reading::MachineForm;
 
 /// The greatest count of a type in a replay, unless its row has one. Each possible machine costs the scheduler time.
 const USUAL_MOST: u64 = 100;
-
-pub(crate) const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
 
 /// Most types. Our own limit, which holds a whole region of a large provider.
 pub(crate) const TYPE_COUNT_MAX: usize = 5000;
@@ -34,48 +36,6 @@ pub struct Catalogue {
     /// What there is to say about the file.
     pub doctor: Doctor,
     sha256: String,
-}
-
-/// A machine type.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Listed {
-    /// A machine of it, which has the type's name and its [terms](Machine::terms).
-    pub machine: Machine,
-    /// How many a replay begins with.
-    pub count: u64,
-    /// How many can be had.
-    pub most: Option<u64>,
-    /// The type as its column names it, which a label `type` does not change.
-    pub(crate) type_name: String,
-    /// The column `labels`.
-    pub(crate) labels: Attributes,
-    /// The most pods on a Kubernetes node of it.
-    pub(crate) pods: Option<i64>,
-}
-
-impl Listed {
-    /// Returns the number of machines of the type in a replay, rented or not.
-    fn row_count(&self) -> u64 {
-        self.most.unwrap_or(USUAL_MOST).max(self.count)
-    }
-
-    /// Adds the machines of the type, and returns the rows that are left bare.
-    fn add_to(
-        &self,
-        machines: &mut Vec<Machine>,
-        form: MachineForm,
-    ) -> Result<Range<usize>, String> {
-        let spare_count = self.row_count() - self.count;
-        let bare_count = if form == MachineForm::Bare { spare_count.saturating_sub(1) } else { 0 };
-        machines::add_alike(machines, self.count, &self.machine)?;
-        add_spare(machines, spare_count - bare_count, &self.machine)?;
-
-        let first_bare_row = machines.len();
-        let bare = Machine { attributes: Attributes::new(), ..self.machine.clone() };
-        machines::add_alike(machines, bare_count, &bare)?;
-        Ok(first_bare_row..machines.len())
-    }
 }
 
 impl Catalogue {
@@ -116,26 +76,13 @@ impl Catalogue {
     /// Returns the price of an hour of a cell's machines, if each has its own or is of a listed type.
     #[must_use]
     pub fn price_of(&self, cell: &Cell) -> Option<f64> {
-        cell.machines.iter().map(|machine| self.price_of_machine(machine)).sum()
-    }
-
-    pub(crate) fn price_of_machine(&self, machine: &Machine) -> Option<f64> {
-        let name =
-            machine.attributes.get(INSTANCE_TYPE).map_or(machine.machine_type(), String::as_str);
-        machine.terms().price.or_else(|| self.find(name)?.machine.terms().price)
-    }
-
-    /// Returns the first row of a type.
-    pub(crate) fn find(&self, name: &str) -> Option<&Listed> {
-        self.types
-            .iter()
-            .find(|listed| listed.type_name == name || listed.machine.machine_type() == name)
+        cell.machines.iter().map(|machine| price_of(&self.types, machine)).sum()
     }
 
     /// Replaces a cell's machines by one of each type, and in a Kubernetes cluster of each pool and zone. Returns the position of
     /// each one's type, and the most milli-cores, bytes and pods that one has set aside for DaemonSets.
     pub fn furnish(&self, cell: &mut Cell) -> (Vec<usize>, [u64; 3]) {
-        let Some(offering) = Offering::of(self, cell) else {
+        let Some(offering) = Offering::of(&self.types, cell) else {
             let types = self.types.iter().enumerate().filter(|it| it.1.most != Some(0));
             set_machines(cell, types.clone().map(|it| it.1.machine.clone()).collect());
             return (types.map(|it| it.0).collect(), [0; 3]);
@@ -158,13 +105,12 @@ impl Catalogue {
         machines: &mut Vec<Machine>,
         form: MachineForm,
     ) -> Result<Vec<Range<usize>>, String> {
-        let total = self.types.iter().map(Listed::row_count).fold(0, u64::saturating_add);
+        let total = self.types.iter().map(row_count).fold(0, u64::saturating_add);
         machines.reserve(usize::try_from(total.min(machines::COUNT_MAX)).unwrap_or(0));
 
         let mut bare_rows = Vec::new();
         for listed in &self.types {
-            let rows = listed
-                .add_to(machines, form)
+            let rows = add_type(listed, machines, form)
                 .map_err(|problem| format!("--catalogue {problem}"))?;
             if !rows.is_empty() {
                 bare_rows.push(rows);
@@ -205,15 +151,26 @@ impl Catalogue {
     }
 }
 
-/// Gives a cell other machines, on none of which a task runs.
-pub(crate) fn set_machines(cell: &mut Cell, machines: Vec<Machine>) {
-    cell.machines = machines.into();
-    for task in cell.jobs.iter_mut().flat_map(|it| it.tasks.iter_mut()) {
-        (task.only_on, task.avoid) = Default::default();
-        if task.is_running() {
-            task.state = TaskState::Running { on: None };
-        }
-    }
+/// Returns the number of machines of a type in a replay, rented or not.
+fn row_count(listed: &Listed) -> u64 {
+    listed.most.unwrap_or(USUAL_MOST).max(listed.count)
+}
+
+/// Adds the machines of a type, and returns the rows that are left bare.
+fn add_type(
+    listed: &Listed,
+    machines: &mut Vec<Machine>,
+    form: MachineForm,
+) -> Result<Range<usize>, String> {
+    let spare_count = row_count(listed) - listed.count;
+    let bare_count = if form == MachineForm::Bare { spare_count.saturating_sub(1) } else { 0 };
+    machines::add_alike(machines, listed.count, &listed.machine)?;
+    add_spare(machines, spare_count - bare_count, &listed.machine)?;
+
+    let first_bare_row = machines.len();
+    let bare = Machine { attributes: Attributes::new(), ..listed.machine.clone() };
+    machines::add_alike(machines, bare_count, &bare)?;
+    Ok(first_bare_row..machines.len())
 }
 
 /// Lets a history begin without the machines that nobody has asked for.

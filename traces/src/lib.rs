@@ -414,7 +414,7 @@ fn read_history(
     } else {
         history = read_window(&reading.join(name), options, of, MachineForm::Complete)?;
         let applied = if history.cell.kube.is_some() {
-            catalogue.price_nodes(&mut history)
+            traces_kube::recording::pools::price_nodes(&catalogue.types, &mut history)
         } else {
             catalogue.replace_machines(&mut history, form)
         };
@@ -739,13 +739,6 @@ pub mod internal {
     pub use crate::format::looks_like_trace;
     pub use crate::google_2011::write::{SavedTables, cut};
     pub use crate::jobs::extra_columns::keep_extra_columns;
-    pub use crate::manifests::offered::kept::{Kept, is_control_plane};
-    pub use crate::manifests::offered::{OfferedNode, Offering};
-    pub use crate::manifests::recording::fields::{RECORDED_KINDS, RecordedKind, Redaction};
-    pub use crate::manifests::recording::lines::{LineType, RECORDING_VERSION};
-    pub use crate::manifests::recording::mirror::{Mirror, MirroredPod, News};
-    pub use crate::manifests::recording::mirror_cell::MirrorCell;
-    pub use crate::manifests::recording::pools::{has_spot_nodes, rent_from_pools};
     pub use crate::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::remarks::{Remarks, own_findings};
     pub use crate::series::SeriesOptions;
@@ -755,6 +748,11 @@ pub mod internal {
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::usage::size_with_usage;
     pub use crate::usage::table::read_usage;
+    pub use traces_kube::offered::kept::{Kept, is_control_plane};
+    pub use traces_kube::offered::{OfferedNode, Offering};
+    pub use traces_kube::recording::fields::{RECORDED_KINDS, Redaction};
+    pub use traces_kube::recording::lines::{LineType, RECORDING_VERSION};
+    pub use traces_kube::recording::pools::{has_spot_nodes, rent_from_pools};
     pub use traces_model::events::RunEnd;
     pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
     pub use traces_model::keys::{JOB_IDS, original_job};

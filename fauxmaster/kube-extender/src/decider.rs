@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cell::TaskId;
 use scheduler::internal::{Advice, Advisor};
-use traces::internal::News;
+use traces_kube::recording::mirror::News;
 
 use crate::Options;
 use crate::decision::{Decision, Outcome, Report};

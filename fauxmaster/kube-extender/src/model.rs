@@ -12,7 +12,8 @@ use foldhash::HashMap;
 use jiff::Timestamp;
 use scheduler::internal::{Advice, Advisor};
 use scheduler::own::view::Past;
-use traces::internal::{Mirror, MirrorCell, MirroredPod};
+use traces_kube::recording::mirror::{Mirror, MirroredPod};
+use traces_kube::recording::mirror_cell::MirrorCell;
 
 /// How long a chosen node is held for a pod that is not bound. kube-scheduler waits as long for a pod's volumes.
 const CHOICE_LIFETIME: Duration = Duration::from_secs(600);

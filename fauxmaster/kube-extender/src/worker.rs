@@ -10,7 +10,7 @@ use anyhow::{bail, ensure};
 use kube_watch::{Change, Update};
 use terminal::counted;
 use tokio::sync::oneshot;
-use traces::internal::RECORDED_KINDS;
+use traces_kube::recording::fields::RECORDED_KINDS;
 
 use crate::decider::{Decider, Verdict};
 use crate::decision::{Decision, Outcome};

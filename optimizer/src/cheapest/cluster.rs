@@ -24,8 +24,8 @@ impl Cluster {
     /// Puts the offers in the place of a cell's nodes, if the cell is a cluster.
     pub(super) fn furnish(cell: &mut Cell, catalogue: &Catalogue) -> Option<Self> {
         limit_moves(cell);
-        let mut offering = Offering::of(catalogue, cell)?;
-        offering.drop_dominated(catalogue);
+        let mut offering = Offering::of(&catalogue.types, cell)?;
+        offering.drop_dominated(&catalogue.types);
         let (dumped, mut for_trials) = (cell.clone(), cell.clone());
         offering.furnish_for_trials(&mut for_trials);
         offering.furnish_for_packing(cell, true);

@@ -6,11 +6,13 @@
 //! - [`history`]: a cell over time. [`submissions`] builds one from jobs whose tasks each run once.
 //! - [`keys`], [`kinship`], [`order`]: the identities of tasks, and how jobs are related.
 //! - [`usage`], [`speeds`], [`extra_columns`]: what tasks use, how fast they run, and what else their table says.
+//! - [`catalogue`]: the machine types that can be rented.
 //! - [`events`], [`scale`]: events in the form and the units of Google's trace of 2011.
 //! - [`recorded`], [`sample`]: the state of a cell after such events, in a few figures.
 //! - [`doctor`], [`finding`]: collect and describe what is odd about a trace.
 //! - [`error`], [`place`]: errors that name the file, the line and the field.
 
+pub mod catalogue;
 pub mod doctor;
 pub mod error;
 pub mod events;

@@ -158,7 +158,10 @@ fn read_type(
     }
     machines::gpu_count(machine.capacity.gpu_count.into())
         .map_err(|problem| wrong("gpu", &problem))?;
-    Ok(Listed { machine, count, most, type_name, labels, pods: None })
+    let mut listed = Listed::new(machine, count, most);
+    listed.type_name = type_name;
+    listed.labels = labels;
+    Ok(listed)
 }
 
 impl Entries {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cell::kube::{HOSTNAME, ZONE};
 use scheduler::Policy;
 use serde_json::{Value, json};
-use traces::internal::{RECORDED_KINDS, RecordedKind};
+use traces_kube::recording::fields::{RECORDED_KINDS, RecordedKind};
 
 use crate::decider::Decider;
 use crate::status::Status;
