@@ -16,7 +16,7 @@ use crate::kernel::Kernel;
 use crate::kernel::agenda::{Moment, Turn, next_multiple};
 use crate::kernel::command::Command;
 use crate::kernel::tasks::Phase;
-use crate::kernel::view::{ProposedReservation, View};
+use crate::kernel::view::{ProposedReservation, TaskUsage, View};
 use crate::records::EndCause;
 use crate::tally::CpuAndMemory;
 use crate::usage::WINDOW_US;
@@ -129,13 +129,12 @@ impl Review {
         usage_of: impl Fn(TaskNumber, &Kernel<'_, '_>) -> CpuAndMemory,
     ) -> Vec<Command> {
         let proposals = view.proposed_reservations();
-        let mut used_by_row = vec![CpuAndMemory::default(); view.machines().row_count()];
+        let mut usage = Vec::new();
         let mut commands = Vec::new();
         for (number, task) in (0..).zip(view.tasks().iter()) {
             let Phase::Running { since_us, machine } = task.phase() else { continue };
             let used = usage_of(number, view);
-            used_by_row[machine.index()].milli_cpu += used.milli_cpu;
-            used_by_row[machine.index()].bytes += used.bytes;
+            usage.push(TaskUsage { machine, used });
             if !can_reserve(view) {
                 continue;
             }
@@ -173,7 +172,7 @@ impl Review {
             }
         }
 
-        view.measure_machines(&used_by_row);
+        view.measure_machines(usage);
         commands
     }
 

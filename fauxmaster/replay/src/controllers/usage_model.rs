@@ -4,8 +4,7 @@ use super::{Action, Controller, Saved, Wake};
 use crate::kernel::Kernel;
 use crate::kernel::agenda::{Moment, Turn, next_multiple};
 use crate::kernel::tasks::Phase;
-use crate::kernel::view::View;
-use crate::tally::CpuAndMemory;
+use crate::kernel::view::{TaskUsage, View};
 use crate::usage::WINDOW_US;
 
 struct UsageModel {
@@ -28,14 +27,13 @@ impl Controller for UsageModel {
 
     fn act(&mut self, view: &mut View<'_, '_, '_>) -> Action {
         let in_last_window_us = view.now_us() - 1;
-        let mut used_by_row = vec![CpuAndMemory::default(); view.machines().row_count()];
+        let mut usage = Vec::new();
         for (number, task) in (0..).zip(view.tasks().iter()) {
             let Phase::Running { machine, .. } = task.phase() else { continue };
             let used = view.setup().usage(number, task.limit(), in_last_window_us);
-            used_by_row[machine.index()].milli_cpu += used.milli_cpu;
-            used_by_row[machine.index()].bytes += used.bytes;
+            usage.push(TaskUsage { machine, used });
         }
-        view.measure_machines(&used_by_row);
+        view.measure_machines(usage);
 
         self.next_us = next_multiple(view.now_us(), WINDOW_US);
         Action::last(Vec::new())

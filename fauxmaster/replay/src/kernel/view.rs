@@ -21,6 +21,13 @@ pub(crate) struct ProposedReservation {
     pub bytes: Option<u64>,
 }
 
+/// What one running task has used during a window.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TaskUsage {
+    pub machine: MachineId,
+    pub used: CpuAndMemory,
+}
+
 /// Something that has happened. Controllers hear it in the same instant, after the step or the command that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
@@ -127,11 +134,20 @@ impl<'k, 'a, 'w> View<'k, 'a, 'w> {
         self.kernel.session.sizes(jobs)
     }
 
-    /// Gives the collectors the usage of each machine in the window that ends now, unless the kernel measures it itself.
-    pub(crate) fn measure_machines(&mut self, used_by_row: &[CpuAndMemory]) {
+    /// Adds up by machine what the running tasks have used in the window that ends now, and gives the collectors the harm.
+    ///
+    /// Does nothing if the kernel measures usage itself.
+    pub(crate) fn measure_machines(&mut self, tasks: impl IntoIterator<Item = TaskUsage>) {
         if self.setup.metered_usage().is_some() {
             return;
         }
+
+        let mut used_by_row = vec![CpuAndMemory::default(); self.machines.row_count()];
+        for TaskUsage { machine, used } in tasks {
+            used_by_row[machine.index()].milli_cpu += used.milli_cpu;
+            used_by_row[machine.index()].bytes += used.bytes;
+        }
+
         let mut harm = Harm::default();
         for &row in self.machines.up_rows() {
             harm += Harm::of_window(
@@ -145,5 +161,32 @@ impl<'k, 'a, 'w> View<'k, 'a, 'w> {
     /// Gives the collectors a measurement that the controller has made.
     pub(crate) fn measure(&mut self, event: Event<'_>) {
         self.kernel.emit(event);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::Fixture;
+    use crate::usage::WINDOW_US;
+
+    #[test]
+    fn a_machine_is_short_of_what_its_own_tasks_use_together() {
+        let fixture = Fixture::new("name,cpu,ram a,4,4Gi b,4,4Gi", "submit,duration,cpu 0,900,1");
+        fixture.with_kernel(|kernel| {
+            let used = CpuAndMemory { milli_cpu: 3000, bytes: 3 << 30 };
+            let tasks = [0, 1, 0].map(|row| TaskUsage { machine: MachineId(row), used });
+            View::new(kernel).measure_machines(tasks);
+
+            // Machine a has 4 of the 6 cores that its tasks use. The spare core of b does not help.
+            let expected = Harm {
+                demanded_milli_cpu_us: 9000 * u128::from(WINDOW_US),
+                unserved_milli_cpu_us: 2000 * u128::from(WINDOW_US),
+                window_count: 2,
+                cpu_shortage_count: 1,
+                memory_shortage_count: 1,
+            };
+            assert_eq!(kernel.collectors().harm.total, expected);
+        });
     }
 }

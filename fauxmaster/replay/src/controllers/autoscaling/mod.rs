@@ -12,7 +12,7 @@ use crate::kernel::Kernel;
 use crate::kernel::agenda::{Moment, Turn, next_multiple};
 use crate::kernel::command::{Command, NewLimit};
 use crate::kernel::tasks::Phase;
-use crate::kernel::view::View;
+use crate::kernel::view::{TaskUsage, View};
 use crate::metrics::event::Event;
 use crate::records::EndCause;
 use crate::tally::CpuAndMemory;
@@ -102,13 +102,10 @@ impl Autoscaling {
 
         // Under reclamation, the review measures the machines.
         if view.setup().options.reclaim.is_none() && history.usage.is_some() {
-            let mut used_by_row = vec![CpuAndMemory::default(); view.machines().row_count()];
-            for task in self.jobs.values().flat_map(|job| &job.running) {
-                let used = CpuAndMemory::from(task.used());
-                used_by_row[task.on.index()].milli_cpu += used.milli_cpu;
-                used_by_row[task.on.index()].bytes += used.bytes;
-            }
-            view.measure_machines(&used_by_row);
+            let running = self.jobs.values().flat_map(|job| &job.running);
+            view.measure_machines(
+                running.map(|task| TaskUsage { machine: task.on, used: task.used().into() }),
+            );
         }
     }
 
