@@ -31,8 +31,20 @@ impl Fixture {
         };
         let source =
             format!("jobs:{},{}", write("machines.csv", machines), write("jobs.csv", jobs));
+        Self::read(&source)
+    }
+
+    /// Reads the recording of a Kubernetes cluster from its watch events.
+    pub(crate) fn of_recording(events: &[serde_json::Value]) -> Self {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let lines: Vec<String> = events.iter().map(|event| format!("{event}\n")).collect();
+        std::fs::write(&file, lines.concat()).unwrap();
+        Self::read(&format!("kube-history:{}", file.path().display()))
+    }
+
+    fn read(source: &str) -> Self {
         let history =
-            traces::history(&source, ReadOptions::default(), HistoryOptions::default()).unwrap();
+            traces::history(source, ReadOptions::default(), HistoryOptions::default()).unwrap();
 
         let policy = Policy::by_name("best-fit").unwrap();
         let options = Options { warm_up_us: 0, ..Options::new(policy, Accounting::Limits) };

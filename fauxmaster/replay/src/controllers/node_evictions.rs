@@ -177,3 +177,140 @@ impl Controller for NodeEvictions {
         self.unfinished.iter().map(warning).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::controllers::testing::{Bench, TimedCommand};
+    use crate::fixtures::Fixture;
+
+    /// Returns a watch event in the first hour of a recording.
+    fn event(second: u64, kind: &str, object: &Value) -> Value {
+        let time = format!("1970-01-01T00:{:02}:{:02}Z", second / 60, second % 60);
+        json!({"time": time, "type": kind, "object": object})
+    }
+
+    fn node(name: &str, spec: &Value) -> Value {
+        let status = json!({"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "110"}});
+        json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "spec": spec, "status": status})
+    }
+
+    /// Returns a pod of the ReplicaSet `app` that runs on the node `old`.
+    fn pod(app: &str, number: u32, tolerations: &Value) -> Value {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": app, "uid": app, "controller": true});
+        let metadata = json!({"name": format!("{app}-{number}"), "labels": {"app": app}, "ownerReferences": [owner]});
+        let containers = json!([{"name": "main", "resources": {"requests": {"cpu": "1"}}}]);
+        let spec = json!({"nodeName": "old", "containers": containers, "tolerations": tolerations});
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    }
+
+    /// Returns a recording that begins with the node `old` and these objects, and lasts 1,000 s.
+    fn recording(objects: &[Value], later_events: &[Value]) -> Fixture {
+        let mut events = vec![event(0, "ADDED", &node("old", &json!({})))];
+        events.extend(objects.iter().map(|object| event(0, "ADDED", object)));
+        events.extend_from_slice(later_events);
+        events.push(event(1000, "BOOKMARK", &Value::Null));
+        Fixture::of_recording(&events)
+    }
+
+    /// Returns a recording of two pods, of which a budget lets one be down. Their node is cordoned at 100 s, and deleted at 112 s.
+    fn drain_with_budget(events_during_drain: &[Value]) -> Fixture {
+        let spec = json!({"maxUnavailable": 1, "selector": {"matchLabels": {"app": "web"}}});
+        let budget = json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "web"}, "spec": spec});
+        let cordoned = node("old", &json!({"unschedulable": true}));
+        let mut events = vec![event(100, "MODIFIED", &cordoned)];
+        events.extend_from_slice(events_during_drain);
+        events.push(event(112, "DELETED", &cordoned));
+        recording(&[budget, pod("web", 0, &json!([])), pod("web", 1, &json!([]))], &events)
+    }
+
+    /// Describes evictions, such as `100 s: web/0 Drained`.
+    fn evictions_until(bench: &mut Bench<'_, '_, '_>, second: u64) -> Vec<String> {
+        let commands = bench.run_until(second);
+        let describe = |TimedCommand { second, command }| {
+            let Command::Evict { task, cause } = command else { panic!("{command:?}") };
+            let id = bench.kernel.tasks().id(task);
+            let job = &bench.kernel.setup().history.cell.job(id.job).name;
+            format!("{second} s: {}/{} {cause:?}", job.rsplit('/').next().unwrap(), id.position)
+        };
+        commands.into_iter().map(describe).collect()
+    }
+
+    #[test]
+    fn a_taint_evicts_each_pod_when_its_toleration_ends() {
+        let pods = [
+            pod("intolerant", 0, &json!([])),
+            pod(
+                "patient",
+                0,
+                &json!([{"key": "down", "effect": "NoExecute", "tolerationSeconds": 60}]),
+            ),
+            pod("tolerant", 0, &json!([{"key": "down"}])),
+        ];
+        let tainted = node("old", &json!({"taints": [{"key": "down", "effect": "NoExecute"}]}));
+        recording(&pods, &[event(100, "MODIFIED", &tainted)]).with_kernel(|kernel| {
+            let mut bench = Bench::new(kernel, make);
+            bench.pass_at(0);
+            assert_eq!(evictions_until(&mut bench, 122), ["100 s: intolerant/0 MachineFailed"]);
+
+            bench.save_and_restore();
+            assert_eq!(evictions_until(&mut bench, 200), ["160 s: patient/0 MachineFailed"]);
+            assert_eq!(bench.controller.wake(), Wake::Never);
+        });
+    }
+
+    #[test]
+    fn a_drain_repeats_a_refused_eviction_until_the_budget_allows_it() {
+        drain_with_budget(&[event(107, "ADDED", &node("new", &json!({})))]).with_kernel(|kernel| {
+            let mut bench = Bench::new(kernel, make);
+            bench.pass_at(0);
+            assert_eq!(
+                evictions_until(&mut bench, 200),
+                [
+                    "100 s: web/0 Drained",
+                    "100 s: web/1 Drained",
+                    "105 s: web/1 Drained",
+                    "110 s: web/1 Drained"
+                ]
+            );
+            assert!(bench.controller.warnings(bench.kernel).is_empty());
+        });
+    }
+
+    #[test]
+    fn a_pod_that_a_budget_holds_until_its_node_is_deleted_is_reported_once() {
+        drain_with_budget(&[]).with_kernel(|kernel| {
+            let mut bench = Bench::new(kernel, make);
+            bench.pass_at(0);
+            bench.run_until(200);
+            bench.save_and_restore();
+
+            let mut saved = Saved::default();
+            bench.controller.save(&mut saved);
+            assert_eq!(saved.unfinished_drains.unwrap().count, 1);
+            assert_eq!(bench.controller.warnings(bench.kernel).len(), 1);
+        });
+    }
+
+    #[test]
+    fn only_the_drain_of_an_autoscaler_spares_a_protected_pod() {
+        let mut protected = pod("train", 0, &json!([]));
+        protected["metadata"]["annotations"] = json!({"karpenter.sh/do-not-disrupt": "true"});
+        let pods = [protected, pod("web", 0, &json!([]))];
+        let check = |closing: Value, expected: &[&str]| {
+            let closed = node("old", &closing);
+            let events = [event(100, "MODIFIED", &closed), event(112, "DELETED", &closed)];
+            recording(&pods, &events).with_kernel(|kernel| {
+                let mut bench = Bench::new(kernel, make);
+                bench.pass_at(0);
+                assert_eq!(evictions_until(&mut bench, 200), expected);
+            });
+        };
+
+        check(json!({"unschedulable": true}), &["100 s: train/0 Drained", "100 s: web/0 Drained"]);
+        let taint = json!({"key": "karpenter.sh/disrupted", "effect": "NoSchedule"});
+        check(json!({"taints": [taint]}), &["100 s: web/0 Drained"]);
+    }
+}

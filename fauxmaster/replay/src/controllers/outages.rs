@@ -167,3 +167,122 @@ impl Controller for Outages {
         kernel.disruptions_are_off().then(|| warning.to_owned()).into_iter().collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::controllers::testing::{Bench, TimedCommand};
+    use crate::fixtures::{Fixture, SECOND_US};
+    use crate::scenario;
+
+    const END_SECOND: u64 = 100_000;
+    const MACHINE_FAILURES: scenario::Outages = scenario::Outages {
+        machine_mtbf_us: Some(1000 * SECOND_US),
+        rack_mtbf_us: None,
+        repair_us: 10 * SECOND_US,
+    };
+
+    /// Returns two racks that are idle from the first second until a task arrives at the end of the trace.
+    fn fixture(outages: scenario::Outages) -> Fixture {
+        let machines = "name,cpu,rack a,4,left b,4,left c,4,right d,4,right";
+        let jobs = format!("submit,duration,cpu 0,1,1 {END_SECOND},2000,1");
+        let mut fixture = Fixture::new(machines, &jobs);
+        fixture.history.end_us = END_SECOND * SECOND_US;
+        fixture.scenario.outages = Some(outages);
+        fixture
+    }
+
+    /// Returns the machines that fail in each second.
+    fn failures(commands: &[TimedCommand]) -> BTreeMap<u64, Vec<MachineId>> {
+        let mut failures: BTreeMap<u64, Vec<MachineId>> = BTreeMap::new();
+        for timed in commands {
+            if let Command::Fail { machine, .. } = timed.command {
+                failures.entry(timed.second).or_default().push(machine);
+            }
+        }
+        failures
+    }
+
+    #[test]
+    fn each_machine_fails_about_once_per_mtbf() {
+        fixture(MACHINE_FAILURES).with_kernel(|kernel| {
+            let failures = failures(&Bench::new(kernel, make).run_until(END_SECOND));
+            for machine in kernel.machines().ids() {
+                // 100,000 s / 1,000 s = 100 failures, with a standard deviation of 10.
+                let count =
+                    failures.values().flatten().filter(|&&failed| failed == machine).count();
+                assert!((70..=130).contains(&count), "{machine:?} failed {count} times");
+            }
+        });
+    }
+
+    #[test]
+    fn a_failed_machine_is_left_alone_until_its_repair_time_is_over() {
+        let outages = scenario::Outages { repair_us: 50_000 * SECOND_US, ..MACHINE_FAILURES };
+        fixture(outages).with_kernel(|kernel| {
+            let mut bench = Bench::new(kernel, make);
+            let failures = failures(&bench.run_until(50_000));
+            assert_eq!(failures.values().flatten().count(), 4);
+
+            let (&failed_second, machines) = failures.first_key_value().unwrap();
+            let second = failed_second + 50_000;
+            bench.save_and_restore();
+            assert_eq!(
+                bench.run_until(second),
+                [TimedCommand { second, command: Command::Repair(machines[0]) }]
+            );
+            assert!(bench.kernel.machines().is_up(machines[0]));
+        });
+    }
+
+    #[test]
+    fn the_machines_of_a_rack_fail_together() {
+        let outages = scenario::Outages {
+            machine_mtbf_us: None,
+            rack_mtbf_us: Some(10_000 * SECOND_US),
+            ..MACHINE_FAILURES
+        };
+        fixture(outages).with_kernel(|kernel| {
+            let failures = failures(&Bench::new(kernel, make).run_until(END_SECOND));
+            let racks = [[0, 1], [2, 3]].map(|rows| rows.map(MachineId).to_vec());
+            assert_eq!(BTreeSet::from_iter(failures.into_values()), BTreeSet::from(racks));
+        });
+    }
+
+    #[test]
+    fn the_failures_depend_on_the_seed_and_not_on_pauses() {
+        let commands = |seed, pause_seconds: &[u64]| {
+            let mut fixture = fixture(scenario::Outages {
+                rack_mtbf_us: Some(2000 * SECOND_US),
+                ..MACHINE_FAILURES
+            });
+            fixture.options.seed = seed;
+            let mut commands = Vec::new();
+            fixture.with_kernel(|kernel| {
+                let mut bench = Bench::new(kernel, make);
+                for &second in pause_seconds {
+                    commands.extend(bench.run_until(second));
+                    bench.save_and_restore();
+                }
+                commands.extend(bench.run_until(10_000));
+            });
+            commands
+        };
+        assert_eq!(commands(1, &[]), commands(1, &[2500, 5000]));
+        assert_ne!(commands(1, &[]), commands(2, &[]));
+    }
+
+    #[test]
+    fn after_the_trace_machines_fail_only_while_a_finite_task_runs() {
+        let mut fixture = fixture(MACHINE_FAILURES);
+        fixture.history.end_us = 0;
+        fixture.with_kernel(|kernel| {
+            let mut bench = Bench::new(kernel, make);
+            bench.pass_at(0);
+            assert_eq!(bench.run_until(END_SECOND), []);
+            assert!(!failures(&bench.run_until(END_SECOND + 2000)).is_empty());
+        });
+    }
+}

@@ -1,9 +1,17 @@
 //! Runs one controller against a kernel that a test moves by hand.
 
-use super::{Controller, Make, Saved};
+use super::{Controller, Make, Saved, Wake};
+use crate::fixtures::SECOND_US;
 use crate::kernel::Kernel;
 use crate::kernel::command::Command;
 use crate::kernel::view::View;
+
+/// A command with the second in which the controller gave it.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct TimedCommand {
+    pub second: u64,
+    pub command: Command,
+}
 
 pub(super) struct Bench<'k, 'a, 'w> {
     pub kernel: &'k mut Kernel<'a, 'w>,
@@ -36,6 +44,22 @@ impl<'k, 'a, 'w> Bench<'k, 'a, 'w> {
         }
         let later = if action.continues { self.act() } else { Vec::new() };
         [action.commands, later].concat()
+    }
+
+    /// Lets the controller act whenever it is due up to a time, and returns its commands, including the refused ones.
+    ///
+    /// The controller acts at the first whole second at which it is due, after a scheduling pass.
+    pub(super) fn run_until(&mut self, last_second: u64) -> Vec<TimedCommand> {
+        let mut commands = Vec::new();
+        while let Wake::At(due) = self.controller.wake()
+            && due.time_us <= last_second * SECOND_US
+        {
+            let second = due.time_us.div_ceil(SECOND_US);
+            self.pass_at(second);
+            commands.extend(self.act().into_iter().map(|command| TimedCommand { second, command }));
+        }
+        self.pass_at(last_second);
+        commands
     }
 
     /// Replaces the controller by one that has only what a checkpoint stores.
