@@ -64,11 +64,14 @@ pub trait Score { fn score(&self); fn name(&self) {} }
 """
 
 
-def test_the_list_of_public_items_has_every_documented_item_and_member(tmp_path):
-    (tmp_path / "sample.rs").write_text(SAMPLE_CRATE)
-    subprocess.run(["rustdoc", "--edition=2024", "sample.rs"], cwd=tmp_path, check=True)
-    public_items = runpy.run_path(str(SCRIPTS / "public_api.py"))["public_items"]
-    assert public_items(tmp_path / "doc", ["sample"]) == [
+def document(folder, crate, source, *options):
+    (folder / f"{crate}.rs").write_text(source)
+    subprocess.run(["rustdoc", "--edition=2024", f"{crate}.rs", *options], cwd=folder, check=True)
+
+
+def test_the_list_of_public_items_has_every_documented_item_and_member(tmp_path, script):
+    document(tmp_path, "sample", SAMPLE_CRATE)
+    assert script("public_api").public_items(tmp_path / "doc", ["sample"]) == [
         "sample mod",
         "sample::Machine struct",
         "sample::Machine::MAX constant",
@@ -85,6 +88,72 @@ def test_the_list_of_public_items_has_every_documented_item_and_member(tmp_path)
         "sample::shapes::Shape::Line variant",
         "sample::shapes::Shape::Line::length field",
     ]
+
+
+OPEN_TYPES = """
+#[non_exhaustive] pub struct Marked { pub cpu: u8 }
+#[non_exhaustive] pub enum MarkedChoice { One }
+pub struct Private { pub cpu: u8, secret: u8 }
+pub struct PrivateTuple(u8);
+pub struct PartlyPrivateTuple(pub u8, u8);
+pub struct HiddenAndPrivate {
+    #[doc(hidden)]
+    pub unstable: u8,
+    pub(crate) secret: u8,
+}
+#[doc(hidden)] pub struct Undocumented;
+pub mod internal { pub struct Unstable; }
+"""
+CLOSED_TYPES = """
+pub struct Fields { pub cpu: u8 }
+pub struct Tuple(pub u8);
+pub struct Unit;
+pub enum Choice { #[non_exhaustive] One { cpu: u8 }, #[doc(hidden)] Other }
+pub struct Hidden {
+    pub cpu: u8,
+    #[doc(hidden)]
+    pub unstable: u8,
+}
+pub struct HiddenTuple(pub u8, #[doc(hidden)] pub u8);
+"""
+
+
+@pytest.mark.parametrize("is_reexported", [False, True])
+def test_a_type_is_closed_unless_it_is_non_exhaustive_or_has_a_private_field(tmp_path, script, is_reexported):
+    if is_reexported:
+        document(tmp_path, "model", OPEN_TYPES + CLOSED_TYPES)
+        compiler = ["rustc", "--crate-type=lib", "--emit=metadata", "--allow=dead_code", "model.rs"]
+        subprocess.run(compiler, cwd=tmp_path, check=True)
+        document(tmp_path, "sample", "pub use model::*;", "--extern=model=libmodel.rmeta")
+    else:
+        document(tmp_path, "sample", OPEN_TYPES + CLOSED_TYPES)
+    names = ["Fields", "Tuple", "Unit", "Choice", "Hidden", "HiddenTuple"]
+    closed = script("public_api").closed_types(tmp_path / "doc", ["sample"])
+    assert closed == {f"sample::{name}" for name in names}
+
+
+def test_a_new_closed_type_can_be_neither_checked_nor_written(tmp_path, script, monkeypatch):
+    public_api = script("public_api")
+    monkeypatch.setenv("CARGO_TARGET_DIR", str(tmp_path))
+    monkeypatch.setattr(public_api, "CRATES", ["sample"])
+    monkeypatch.setattr(public_api, "LIST", tmp_path / "list.txt")
+    monkeypatch.setattr(public_api, "RELEASED_CLOSED_TYPES", tmp_path / "released.txt")
+    (tmp_path / "released.txt").write_text("sample::Released\n")
+    document(tmp_path, "sample", "pub struct Released; pub struct Private(u8);")
+    public_api.main(["--write"])
+    public_api.main(["--check"])
+    written = public_api.LIST.read_text()
+
+    source = "pub struct Released; pub struct Private(pub u8);"
+    source += "pub mod internal { pub enum New { One } } pub use internal::New;"
+    document(tmp_path, "sample", source)
+    for option in ["--write", "--check"]:
+        with pytest.raises(SystemExit) as failure:
+            public_api.main([option])
+        problems, _, advice = str(failure.value).partition("\nOnce")
+        assert problems == "sample::New is a new closed type\nsample::Private is a new closed type"
+        assert "#[non_exhaustive]" in advice
+    assert public_api.LIST.read_text() == written
 
 
 def test_every_package_that_the_tests_need_is_pinned():
