@@ -4,7 +4,6 @@
 """
 
 import json
-import random
 import tempfile
 from collections import defaultdict
 from datetime import UTC, datetime
@@ -13,7 +12,7 @@ from statistics import mean, stdev
 
 from support import ROOT
 from test_drain import node
-from test_extender_replays import nodes_in_use, replay, service
+from test_extender_replays import arrivals, nodes_in_use, replay
 
 NODE_COUNT, STEP_COUNT, STEP_SECONDS = 40, 120, 3
 SEEDS = range(1, 21)
@@ -26,23 +25,23 @@ POLICIES += ["kube-1.34", "borg-hybrid", "shape-fit-2", "random-fit"]
 
 def events(seed):
     """Yield the events of the workload that `play` draws from this seed."""
-    draw, ending = random.Random(seed), defaultdict(list)
+    ending = defaultdict(list)
 
     def event(second, kind, item):
         return {"time": datetime.fromtimestamp(second, UTC).isoformat(), "type": kind, "object": item}
 
     for number in range(NODE_COUNT):
         yield event(0, "ADDED", node(number, 16 if number % 2 else 8))
-    for step in range(STEP_COUNT):
-        name, second = f"app-{step}", 1 + step * STEP_SECONDS
-        yield from (event(second, "DELETED", pod) for pod in ending[step])
-        spec = service(draw, name)["spec"]
-        last_step = step + draw.randint(1, 2 * NODE_COUNT)
+    for arrival in arrivals(seed, NODE_COUNT, STEP_COUNT):
+        name = arrival.name
+        spec = arrival.replica_set["spec"]
+        second = 1 + arrival.step * STEP_SECONDS
+        yield from (event(second, "DELETED", pod) for pod in ending[arrival.step])
         owner = {"kind": "ReplicaSet", "name": name, "uid": name, "controller": True}
         for number in range(spec["replicas"]):
             metadata = {"name": f"{name}-{number}", "labels": {"app": name}, "ownerReferences": [owner]}
             pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec["template"]["spec"]}
-            ending[last_step].append(pod)
+            ending[arrival.end_step].append(pod)
             yield event(second, "ADDED", pod)
 
 

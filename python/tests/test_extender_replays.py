@@ -10,6 +10,7 @@ import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import mean
 
@@ -38,9 +39,28 @@ def service(draw, name):
     return {"apiVersion": "apps/v1", "kind": "ReplicaSet", "metadata": {"name": name}, "spec": spec}
 
 
+@dataclass
+class Arrival:
+    """A service, with the steps in which it starts and ends."""
+
+    name: str
+    replica_set: dict
+    step: int
+    end_step: int
+
+
+def arrivals(seed, node_count, step_count):
+    """Yield one service for each step. A service runs for `node_count` steps on average."""
+    draw = random.Random(seed)
+    for step in range(step_count):
+        name = f"app-{step}"
+        replica_set = service(draw, name)
+        yield Arrival(name, replica_set, step, end_step=step + draw.randint(1, 2 * node_count))
+
+
 def play(cluster, seed, node_count, step_count, step_seconds):
-    """Start a service in each step, for `node_count` steps on average. Return each service's nodes."""
-    draw, began = random.Random(seed), time.monotonic()
+    """Start and end the services of `arrivals` on a cluster. Return each service's nodes."""
+    began = time.monotonic()
     ending, replicas, nodes = defaultdict(list), {}, {}
 
     def settle():
@@ -48,21 +68,21 @@ def play(cluster, seed, node_count, step_count, step_seconds):
             lambda: sum("nodeName" in pod["spec"] for pod in cluster.pods()) == sum(replicas.values())
         )
 
-    for step in range(step_count):
-        for name in ending[step]:
+    for arrival in arrivals(seed, node_count, step_count):
+        for name in ending[arrival.step]:
             path = f"/apis/apps/v1/namespaces/default/replicasets/{name}"
             cluster.call(path, "PATCH", {"spec": {"replicas": 0}})
             del replicas[name]
         settle()
 
-        name = f"app-{step}"
-        cluster.create([added := service(draw, name)])
-        replicas[name] = added["spec"]["replicas"]
-        ending[step + draw.randint(1, 2 * node_count)].append(name)
+        name = arrival.name
+        cluster.create([arrival.replica_set])
+        replicas[name] = arrival.replica_set["spec"]["replicas"]
+        ending[arrival.end_step].append(name)
         settle()
         pods = cluster.call(f"/api/v1/pods?labelSelector=app={name}")["items"]
         nodes[name] = sorted(pod["spec"]["nodeName"] for pod in pods)
-        time.sleep(max(0, began + (step + 1) * step_seconds - time.monotonic()))
+        time.sleep(max(0, began + (arrival.step + 1) * step_seconds - time.monotonic()))
     return nodes
 
 
