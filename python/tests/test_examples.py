@@ -1,10 +1,14 @@
-"""Every hook has an example, and the notebook runs. `scripts/examples.py` runs the manual's scripts."""
+"""Every hook has an example, and the notebook and the study of reclamation run.
+
+`scripts/examples.py` runs the manual's scripts.
+"""
 
 import re
 from pathlib import Path
 
 import pytest
 
+import fauxmaster as fm
 from fauxmaster._hooks import _PARAMETERS
 
 PYTHON = Path(__file__).parents[1]
@@ -23,6 +27,24 @@ def test_a_hook_has_an_example_in_which_it_changes_the_result(hook: str) -> None
     output = section.partition(f"$ python {script}\n")[2].partition("```")[0]
     without_hook, with_hook = re.findall(r"(?m)^\S+ (.+)$", output)
     assert with_hook != without_hook
+
+
+def test_a_small_version_of_the_study_of_reclamation_shows_the_savings(tmp_path: Path) -> None:
+    text = (PYTHON.parent / "examples/reclamation.yaml").read_text("utf-8")
+    for full, small in {"part:250:": "part:20:", "until: 3h": "until: 1h", "seeds: 5": "seeds: 1"}.items():
+        assert full in text
+        text = text.replace(full, small)
+    (tmp_path / "study.yaml").write_text(text)
+
+    study = fm.study(tmp_path / "study.yaml", out=tmp_path / "out")
+    assert not study.failures
+    machines = {
+        row["system"]: row["value"]
+        for row in study.results.to_pylist()
+        if row["metric"] == "machines" and row["fewest-machines"] == "2%"
+    }
+    assert machines["Borg with reclamation"] < machines["Borg by limits"]
+    assert machines["Kubernetes with Burstable CPU"] < machines["Kubernetes with Guaranteed pods"]
 
 
 def test_the_notebook_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
