@@ -35,12 +35,6 @@ impl Pass<'_, '_> {
         advice
     }
 
-    /// Returns the built-in score of each machine, on all of which the task fits.
-    pub(super) fn own_scores(&self, class: ClassIndex, task: TaskId, rows: &[u32]) -> Vec<f64> {
-        let by_keys = || rows.iter().map(|&row| score_of(self.key(class, row as usize))).collect();
-        self.scores_by_shapes(class, task, rows).unwrap_or_else(by_keys)
-    }
-
     /// Returns the choice of a policy that looks at only a sample of the machines.
     fn sample_without(
         &mut self,

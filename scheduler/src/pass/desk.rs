@@ -11,7 +11,7 @@ use super::ranking::Ranking;
 use crate::pass::Pass;
 use crate::pass::equivalence::ClassIndex;
 use crate::pass::score_cache::Fresh;
-use crate::pass::score_table::Best;
+use crate::pass::score_table::{Best, score_of};
 use crate::score::HostView;
 use crate::score::columns::Machines;
 use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
@@ -167,7 +167,7 @@ fn ask(
     let scores = if judge.reads_base() {
         let base = match &pass.base_judge {
             Some(base) => base.score(wanted, rows, scene)?,
-            None => pass.own_scores(class, task, rows),
+            None => built_in_scores(pass, class, task, rows),
         };
         judge.rescore(wanted, rows, &base, scene)?
     } else {
@@ -175,6 +175,12 @@ fn ask(
     };
     let is_usable = scores.len() == rows.len() && scores.iter().all(|score| !score.is_nan());
     if is_usable { Ok(scores) } else { Err(Stopped) }
+}
+
+/// Returns the score that the built-in policy gives each of these machines. The task has to fit on all of them.
+fn built_in_scores(pass: &Pass<'_, '_>, class: ClassIndex, task: TaskId, rows: &[u32]) -> Vec<f64> {
+    let by_keys = || rows.iter().map(|&row| score_of(pass.key(class, row as usize))).collect();
+    pass.scores_by_shapes(class, task, rows).unwrap_or_else(by_keys)
 }
 
 fn wanted<'p>(pass: &'p Pass<'_, '_>, class: ClassIndex, id: TaskId) -> Wanted<'p> {
