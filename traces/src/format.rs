@@ -1,25 +1,18 @@
-//! The list of formats, from which dispatch, recognition, help, errors and the manual's table come.
+//! What a format is: its name, how it is recognised, and the functions that read it.
 
-use std::fmt::Write as _;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use cell::{Cell, Machine};
 use serde::{Deserialize, Serialize};
 use traces_model::doctor::{Examiner, ReadOptions};
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions, Outside};
-use traces_tables::input::{self, InputFile, InputHash, listed};
-use traces_tables::mapped::{Opening, is_known};
-use traces_tables::records::Records;
-use traces_tables::rows::{Layout, plain};
+use traces_tables::input::{InputFile, InputHash};
+use traces_tables::rows::plain;
 
-use crate::Workload;
-use crate::cache::Cache;
-use crate::formats::ALL;
-use crate::jobs::fields::{FIELDS, SCHEMA};
-use crate::jobs::read::table_files;
 use crate::source::Source;
+use crate::trace::Workload;
 
 /// What reading a trace needs, and what it finds out on the way.
 pub(crate) struct Reader<'a> {
@@ -130,46 +123,6 @@ impl Format {
     pub(crate) fn is_log(&self) -> bool {
         self.is_job_table || self.name == "swf"
     }
-
-    /// Returns all formats.
-    #[must_use]
-    pub const fn all() -> &'static [Self] {
-        ALL
-    }
-
-    /// Returns a line for each format, for `--help`.
-    #[must_use]
-    pub fn help() -> String {
-        let mut help =
-            "The trace: a path (its format is detected), or one of the forms below. A file named - is \
-            standard input.\n"
-                .to_owned();
-        ALL.iter().for_each(|it| _ = write!(help, "\n{}\n    {}", it.syntax, it.about));
-        help
-    }
-
-    /// Returns the format of a source, which has to take the source's options.
-    pub(crate) fn of(source: &Source<'_>) -> Result<&'static Self, TraceError> {
-        if let Some(error) = crate::not_found::public_trace(source) {
-            return Err(error);
-        }
-        let format = ALL.iter().find(|it| it.name == source.format);
-        let format = format.ok_or_else(|| crate::not_found::without_format(source))?;
-        let reading = &source.reading;
-        if !reading.cluster.is_empty() && !format.takes[0] {
-            return Err(source.error("it has machines of its own, so --cluster does not apply"));
-        }
-        if !reading.columns.is_empty() && !format.takes[1] {
-            return Err(source.error("its columns are fixed, so --columns does not apply"));
-        }
-        if reading.slurm_conf.is_some() && !format.is_log() {
-            return Err(source.error("--slurm-conf is for a table of jobs or an SWF log"));
-        }
-        if reading.tables && format.name != "google-2011" {
-            return Err(source.error("--tables is for a folder that `replay --events` wrote"));
-        }
-        Ok(format)
-    }
 }
 
 /// What recognition knows of the paths that a user named.
@@ -177,7 +130,7 @@ impl Format {
 pub(crate) struct Probe {
     pub(crate) path_count: usize,
     /// Names in the last path, in lower case, if it is a folder.
-    entries: Vec<String>,
+    pub(crate) entries: Vec<String>,
     /// The columns of the last path, if it is a table.
     pub(crate) columns: Vec<String>,
     /// The beginning of its text, or of that of the documents in it.
@@ -185,42 +138,6 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
-    const START_LENGTH: usize = 1 << 16;
-
-    fn of(paths: &[PathBuf]) -> Result<Self, TraceError> {
-        let mut probe = Self { path_count: paths.len(), ..Self::default() };
-        let Some(path) = paths.last() else { return Ok(probe) };
-        let start = |file: &InputFile| {
-            let text = file.text().map(|it| it.bytes).unwrap_or_default();
-            String::from_utf8_lossy(&text[..text.len().min(Self::START_LENGTH)]).into_owned()
-        };
-        if path.is_dir() {
-            let entries = listed(path)?;
-            probe.entries = entries.iter().map(|(name, _)| name.to_lowercase()).collect();
-            let is_document =
-                |name: &str| [".yaml", ".yml", ".json"].iter().any(|it| name.ends_with(it));
-            for (_, path) in entries.iter().filter(|(name, _)| is_document(name)).take(5) {
-                probe.start += &InputFile::read(path).map(|it| start(&it)).unwrap_or_default();
-            }
-            return Ok(probe);
-        }
-        let file = InputFile::read(path)?;
-        if file.parquet()?.is_none() {
-            // An archive or a workbook gets its own advice.
-            file.text()?;
-        }
-        probe.start = start(&file);
-        let layout = Layout { is_known: &|name| is_known(FIELDS, &[], name), without_header: &[] };
-        let records = match file.is_workbook() {
-            true => Opening::new(&SCHEMA, &[]).open(&file).map(|table| table.records),
-            false => Records::open(&file, &layout),
-        };
-        if let Ok(records) = records {
-            probe.columns = records.rows.names().to_vec();
-        }
-        Ok(probe)
-    }
-
     pub(crate) fn has_columns(&self, names: &[&str]) -> bool {
         names.iter().all(|name| self.columns.iter().any(|it| plain(it) == plain(name)))
     }
@@ -228,79 +145,5 @@ impl Probe {
     /// Whether a name in the folder begins so.
     pub(crate) fn has_entry(&self, stem: &str) -> bool {
         self.entries.iter().any(|name| name.starts_with(stem))
-    }
-}
-
-/// Whether a file has the content of a trace of any format, which need not be complete or free of errors.
-///
-/// Looking at the file does not make it an input, so call this function before the inputs are read.
-#[must_use]
-pub fn looks_like_trace(path: &Path) -> bool {
-    let probe = Probe::of(&[path.to_owned()]);
-    user_files::forget_input(path);
-    probe.is_ok_and(|probe| {
-        ALL.iter().any(|format| (format.recognises)(&probe))
-            || crate::other_traces::batch_log(&probe.start).is_some()
-    })
-}
-
-/// Returns a source with its format named. A path without one is recognised by its content.
-///
-/// # Errors
-/// If the path exists, and its content fits no format or several.
-pub fn recognise(source: &str) -> Result<String, TraceError> {
-    let named = Source::new(source);
-    if let Some(part) = crate::part::Wish::read(source).and_then(Result::ok) {
-        return Ok(format!("{}{}", &source[..source.len() - part.of.len()], recognise(part.of)?));
-    }
-    let is_stream = |path: &Path| path.exists() && !path.is_file() && !path.is_dir();
-    if named.name == "-" || is_stream(Path::new(named.name)) {
-        return Err(named.error(format!(
-            "a stream can be read only once: name its format, as in `jobs:{}`",
-            named.name
-        )));
-    }
-    let whole = vec![input::path(named.name)];
-    let paths =
-        if whole[0].exists() { whole } else { named.name.split(',').map(input::path).collect() };
-    if ALL.iter().any(|it| it.name == named.format) || !paths.iter().all(|path| path.exists()) {
-        return Ok(source.to_owned());
-    }
-    // A look at the beginning of a file unpacks all of it.
-    let probe = match paths.last().filter(|it| it.is_file()).cloned().and_then(Cache::of_file) {
-        Some(cache) => {
-            cache.get_or_fill(&format!("probe {}", paths.len()), || Probe::of(&paths))?
-        }
-        None => Probe::of(&paths)?,
-    };
-    let mut found: Vec<&Format> = ALL.iter().filter(|it| (it.recognises)(&probe)).collect();
-    // Any other folder may be one table in several files.
-    if let Some(folder) = paths.last().filter(|it| found.is_empty() && it.is_dir())
-        && let Some(first) =
-            table_files(folder, &mut Examiner::new(ReadOptions::default()))?.first()
-        && let Ok(probe) = Probe::of(std::slice::from_ref(first))
-    {
-        let takes_folders = |it: &&Format| it.is_job_table && it.syntax.contains(",]");
-        found = ALL.iter().filter(|it| takes_folders(it) && (it.recognises)(&probe)).collect();
-    }
-    // Each named table is a table of jobs too.
-    if found.len() > 1 {
-        found.retain(|it| it.name != "jobs");
-    }
-    let names = |formats: &[&Format]| {
-        formats.iter().map(|it| format!("`{}`", it.syntax)).collect::<Vec<_>>().join(", ")
-    };
-    match found[..] {
-        [format] => Ok(format!("{}:{source}", format.name)),
-        [] if let Some(what) = crate::other_traces::batch_log(&probe.start) => {
-            Err(named.error(what))
-        }
-        [] => {
-            let kind = if paths[0].is_dir() { ["DIR", "PATH"] } else { ["JOBS", "FILE"] };
-            let is_candidate = |it: &&Format| kind.iter().any(|kind| it.syntax.contains(kind));
-            let names = names(&ALL.iter().filter(is_candidate).collect::<Vec<_>>());
-            Err(named.error(format!("its format is not recognised; name one of {names}")))
-        }
-        [..] => Err(named.error(format!("its format may be any of {}; name one", names(&found)))),
     }
 }

@@ -51,7 +51,7 @@ impl Remarks {
 #[must_use]
 pub fn own_findings(history: &History) -> Doctor {
     let mut doctor = history.doctor.clone();
-    if crate::is_bundled(&history.source) {
+    if crate::source::is_bundled(&history.source) {
         doctor.findings.retain(|finding| !finding.example.file.starts_with("google-2011-"));
     }
     doctor

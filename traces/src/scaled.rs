@@ -10,7 +10,7 @@
 
 use cell::{Bytes, Cell, Host, Job, JobId, MachineId, MilliCpu, TaskId, TaskState, UserId};
 
-use crate::Trace;
+use crate::trace::Trace;
 
 /// Maximum number of copies. Our own limit: twice the largest cell that we measure.
 pub(crate) const COPIES_MAX: usize = 16;

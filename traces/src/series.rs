@@ -18,7 +18,7 @@ use traces_tables::mapped::{
     Choice, Conflict, Field, Opening, Schema, Table, TableOptions, is_known, with_date_order,
 };
 
-use crate::jobs::fields::BESIDE_JOBS;
+use crate::job_fields::BESIDE_JOBS;
 use crate::remarks::Remarks;
 
 pub(crate) const TIME_FIELD: Field =
@@ -32,7 +32,7 @@ const SCHEMA: Schema =
     Schema { prefix: "spot.", fields: &[TIME_FIELD], required: &[&[TIME]], ..BESIDE_JOBS };
 
 /// Most series of a table. Our own limit, that of the types in a catalogue.
-const SERIES_COUNT_MAX: usize = crate::catalogue::TYPE_COUNT_MAX;
+const SERIES_COUNT_MAX: usize = crate::machines::catalogue::TYPE_COUNT_MAX;
 
 /// How a series is read. This is unstable.
 #[doc(hidden)]

@@ -14,7 +14,8 @@ use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
 use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
 
 use crate::format::{Parents, Reader};
-use crate::jobs::machines::{add_alike, of_cluster};
+use crate::machines::add_alike;
+use crate::machines::cluster::of_cluster;
 use crate::scaled::scatter;
 
 pub(crate) const WINDOWS_PER_DAY: usize = 288;

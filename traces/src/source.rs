@@ -7,7 +7,6 @@ use traces_model::error::TraceError;
 use traces_tables::input;
 use traces_tables::mapped::{Choice, TableOptions};
 
-use crate::openb::Lists;
 use crate::reading::Reading;
 
 /// A source, split into its parts.
@@ -92,4 +91,21 @@ impl<'a> Source<'a> {
 #[must_use]
 pub fn table_options(trace: &str, read: ReadOptions) -> TableOptions {
     Source::new(trace).table_options(read)
+}
+
+/// Returns whether a source is a bundled trace, or copies or a part of one. The oddities of bundled traces
+/// are documented beside them, so programs need not report them.
+#[must_use]
+pub fn is_bundled(source: &str) -> bool {
+    let made_of = ["scaled:", "part:"].iter().find_map(|format| source.strip_prefix(format));
+    match made_of.and_then(|made_of| made_of.split_once(':')) {
+        Some((_, of)) => is_bundled(of),
+        None => matches!(Source::new(source).name, "google-2011-t0" | "google-2011-4h"),
+    }
+}
+
+/// The paths of a node list and a pod list.
+pub(crate) struct Lists {
+    pub(crate) nodes: PathBuf,
+    pub(crate) pods: PathBuf,
 }

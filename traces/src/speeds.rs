@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use crate::jobs::fields::BESIDE_JOBS;
+use crate::job_fields::BESIDE_JOBS;
 
 pub use traces_model::speeds::{Profile, Row, Shared, Span, WorkUnit, check};
 

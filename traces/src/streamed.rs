@@ -12,11 +12,12 @@ use traces_model::kinship::Kinship;
 use traces_tables::input::{InputHash, unreadable};
 
 use crate::cache::{Cache, Files, ParsedDoctor};
-use crate::events_of;
 use crate::format::Reader;
+use crate::formats;
 use crate::google_2011::stored::{self, EventWriter};
 use crate::google_2011::{self, Spool, Spooled, Tables};
 use crate::source::Source;
+use crate::traits::{has_rows, traits};
 
 /// What a stream of events leaves.
 #[derive(Debug)]
@@ -27,6 +28,37 @@ pub struct Followed {
     pub doctor: Doctor,
     /// Whether there are later events.
     pub is_cut: bool,
+}
+
+/// Reads the trace that `source` names as a stream of events in the order of time, and passes them
+/// to `each` until it wants no more. Memory does not grow with the number of events.
+///
+/// # Errors
+/// As [`load`](crate::load), and if the trace has no events.
+pub fn follow(
+    source: &str,
+    options: ReadOptions,
+    each: &mut dyn FnMut(&Event) -> ControlFlow<()>,
+) -> Result<Doctor, TraceError> {
+    let mut examiner = Examiner::new(options);
+    let tables = events_of(source, &mut examiner)?;
+    let mut hash = InputHash::default();
+    google_2011::follow(&tables, &mut examiner, &mut hash, &mut |event, _| Ok(each(&event)))?;
+    Ok(examiner.finish())
+}
+
+/// Like [`follow`], and reads how the jobs are related, for the time up to `until_us`. In a trace
+/// without a table of jobs, none of them are.
+///
+/// # Errors
+/// As [`follow`].
+pub fn follow_with_kinship(
+    source: &str,
+    options: ReadOptions,
+    until_us: TimeUs,
+    each: &mut dyn FnMut(&Event),
+) -> Result<(Kinship, Doctor), TraceError> {
+    follow_until(source, options, until_us, each).map(|it| (it.kinship, it.doctor))
 }
 
 /// Passes the events up to a time to `each`.
@@ -81,8 +113,24 @@ pub fn follow_until(
     Ok(followed(value))
 }
 
-/// Does the work of [`crate::spool`].
-pub(crate) fn spool(
+/// Reads a `google-2011:DIR` of more than a day into temporary files. Returns these with the history of the first window,
+/// which has the report on the whole; `None` for any other trace, which [`history()`](crate::history()) reads.
+///
+/// # Errors
+/// As [`history()`](crate::history()).
+pub fn spool(
+    source: &str,
+    options: ReadOptions,
+    of: HistoryOptions,
+) -> Result<Option<(Spool, History)>, TraceError> {
+    let named = Source::new(source);
+    if named.format != "google-2011" || !has_rows(source) || traits(source).has_workload_file {
+        return Ok(None);
+    }
+    spool_tables(&named, options, of)
+}
+
+fn spool_tables(
     source: &Source<'_>,
     options: ReadOptions,
     of: HistoryOptions,
@@ -106,4 +154,17 @@ pub(crate) fn spool(
     first.doctor = doctor;
     first.sha256 = sha256;
     Ok(Some((spool, first)))
+}
+
+/// Returns the tables of a trace that says where its tasks ran.
+fn events_of(source: &str, examiner: &mut Examiner) -> Result<Tables, TraceError> {
+    let named = Source::new(source);
+    if !has_rows(source) {
+        return Err(named.error(
+            "it does not say where its tasks ran; these do: `google-2011-4h`, which is bundled, and \
+             `google-2011:DIR`",
+        ));
+    }
+    formats::of(&named)?;
+    Tables::of(&named, examiner)
 }

@@ -196,7 +196,10 @@ const VALID_HISTORIES: &[(&str, &[(&str, &str)])] = &[
 ];
 
 /// Loads mutated files strictly and leniently, and checks that an error is one line.
-fn load_both(pattern: &str, files: &[(&str, &[u8])]) -> [Result<crate::Trace, TraceError>; 2] {
+fn load_both(
+    pattern: &str,
+    files: &[(&str, &[u8])],
+) -> [Result<crate::trace::Trace, TraceError>; 2] {
     read_both(pattern, files, load)
 }
 

@@ -42,7 +42,7 @@ const WRITERS: &[&str] = &[
     "fauxmaster/src/kube/record/file.rs",
     "traces/src/export/parquet.rs",
     "traces/src/export/settings.rs",
-    "traces/src/google_2011/write.rs",
+    "traces/src/export/tables_2011.rs",
     // These write to a folder that the program has made for itself.
     "borgcfg/src/command/dev.rs",
     "fauxmaster/src/kube/real/binary/process.rs",
@@ -58,7 +58,7 @@ const READERS: &[&str] = &[
     "fauxmaster/src/reading.rs",
     "traces/tables/src/input/file.rs",
     "traces/tables/src/input/watch.rs",
-    "traces/src/workload_file.rs",
+    "traces/src/google_2011/workload_file.rs",
     // These read earlier outputs, which may be replaced.
     "borgcfg/src/command/import.rs",
     "experiments/src/manifest.rs",

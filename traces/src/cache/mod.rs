@@ -27,7 +27,7 @@ use traces_model::error::{TraceError, one_line};
 use traces_tables::input;
 use traces_tables::input::watch::{self, Aspect};
 
-use crate::Reading;
+use crate::reading::Reading;
 use crate::source::Source;
 
 const FOLDER_VARIABLE: &str = "FAUXMASTER_CACHE";

@@ -11,7 +11,7 @@ use traces_model::history::History;
 use traces_model::history::stored::{StoredDoctor, StoredHistory};
 
 use crate::format::Parents;
-use crate::{Trace, Workload};
+use crate::trace::{Trace, Workload};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ParsedCell(#[serde(with = "StoredTrace")] pub(crate) Trace);

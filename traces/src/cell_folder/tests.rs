@@ -3,8 +3,9 @@
 use traces_model::doctor::ReadOptions;
 use traces_model::finding::FindingKind;
 
+use crate::load;
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message, utf_16};
-use crate::{Trace, load};
+use crate::trace::Trace;
 
 const MACHINES: &str = "version: 1\nmachines:\n- {name: m, cpu: 4, ram: 4GiB, gpus: 1}\n";
 const JOBS: &str = "version: 1\njobs:\n\
@@ -36,7 +37,7 @@ fn files_are_read_in_the_order_of_their_names_and_machines_come_first() {
     assert_eq!(machines, ["late", "last"]);
     let jobs: Vec<&str> = trace.cell.jobs.iter().map(|job| job.name.as_str()).collect();
     assert_eq!(jobs, ["set", "k", "j"]);
-    assert_eq!(trace.workload, crate::Workload::All);
+    assert_eq!(trace.workload, crate::trace::Workload::All);
     assert_eq!(trace.doctor.row_count(), 5);
     assert_eq!(trace.doctor.findings, []);
 }

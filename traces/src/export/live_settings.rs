@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cell::live::State;
 use serde_json::{Map, Value};
 
-use super::settings::ExportSettings;
+use crate::google_2019::settings::ExportSettings;
 
 /// The master plans a tick after it has heard of an end, which no event shows.
 const TICK_MS: u64 = 50;

@@ -5,14 +5,16 @@
 //! - `tables`: the schema, and rows in it.
 //! - `parquet`: writes whole files.
 //! - `live`, `replay`: make the rows.
+//! - `tables_2011`: writes a replay's events in the schema of 2011 instead, for `--events`.
 //! - `settings`: how the cell or the replay scheduled. `live_settings`: the same from the log of a cell.
 
 mod live;
 mod live_settings;
 mod parquet;
 pub(crate) mod replay;
-pub(crate) mod settings;
+mod settings;
 mod tables;
+pub(crate) mod tables_2011;
 
 pub use self::live::CellExport;
 pub use self::replay::ReplayExport;

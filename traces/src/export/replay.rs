@@ -10,11 +10,11 @@ use traces_model::events::{BEGIN_US, Happened, MachineEventKind, RunEnd};
 use traces_model::history::{History, What};
 use traces_model::keys::{TaskKey, original_job};
 
-use super::settings::ExportSettings;
 use super::tables::{Collection, Instance, SavedTables, Stamp, Tables, machine_id};
 use super::{ExportOptions, Exported};
 use crate::google_2019::rows::Kind;
 use crate::google_2019::runs::{DEPENDENCY, TIME_LIMIT};
+use crate::google_2019::settings::ExportSettings;
 
 /// The export of a replay in the making.
 #[derive(Debug)]

@@ -13,9 +13,9 @@ use traces_model::keys::TaskKey;
 use traces_model::scale::Scale;
 
 use super::parquet::{Leaf, Table};
-use super::settings::ExportSettings;
 use super::{ExportOptions, Exported};
 use crate::google_2019::rows::{Kind, Table as Name};
+use crate::google_2019::settings::ExportSettings;
 use crate::rules::{Rules, Test};
 
 /// Most rows of a file. They are in memory until it is written.

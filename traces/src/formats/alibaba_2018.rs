@@ -17,7 +17,9 @@ use traces_tables::records::Records;
 use traces_tables::rows::{Layout, plain, rounded};
 
 use crate::format::{Format, Parents, Reader};
-use crate::jobs::{self, Extra, JobRow, Jobs, Preset, machines};
+use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
+use crate::machines;
+use crate::machines::cluster::of_cluster;
 
 pub(super) const FORMAT: Format = Format {
     takes: [true, false],
@@ -148,7 +150,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         (jobs.users, jobs.services) = (services.users, services.services);
         jobs.rows.extend(services.rows);
     }
-    let machines = match (machines::of_cluster(reader)?, find_table(&folder, "machine_meta")?) {
+    let machines = match (of_cluster(reader)?, find_table(&folder, "machine_meta")?) {
         (Some(machines), _) => machines,
         (None, Some(path)) => read_machines(reader, &path)?,
         (None, None) => return Err(machines::missing(source)),

@@ -12,7 +12,9 @@ use traces_tables::records::parse_json;
 use traces_tables::rows::rounded;
 
 use crate::format::{Format, Reader};
-use crate::jobs::{self, JobRow, Jobs, machines};
+use crate::jobs::{self, JobRow, Jobs};
+use crate::machines;
+use crate::machines::cluster::of_cluster;
 
 pub(super) const FORMAT: Format = Format {
     takes: [true, false],
@@ -108,7 +110,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         };
         jobs.rows.extend(reader.examiner.admit(read())?);
     }
-    let mut machines = machines::of_cluster(reader)?.unwrap_or_default();
+    let mut machines = of_cluster(reader)?.unwrap_or_default();
     if machines.is_empty() {
         let capacity = Capacity { cpu: MilliCpu(1000), ..Capacity::default() };
         let count = workload.nb_res.ok_or_else(|| machines::missing(source))?;

@@ -3,10 +3,11 @@
 use traces_tables::mapped::is_known;
 
 use crate::format::{Format, Parents, Probe, Reader};
-use crate::google_2011::{self, Tables, t0};
-use crate::jobs::fields::FIELDS;
+use crate::google_2011::{self, Tables, t0, workload_file};
+use crate::job_fields::FIELDS;
 use crate::jobs::{self, Preset};
-use crate::{Workload, alibaba_2017, cell_folder, manifests, openb, swf, workload_file};
+use crate::trace::Workload;
+use crate::{alibaba_2017, cell_folder, manifests, openb, swf};
 
 pub(super) const GOOGLE_2011_T0: Format = Format {
     snapshot: Some(|Reader { source, examiner, hash, .. }| {

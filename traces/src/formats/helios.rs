@@ -9,7 +9,8 @@ use traces_tables::records::Records;
 use traces_tables::rows::{Layout, plain};
 
 use crate::format::{Format, Reader};
-use crate::jobs::{self, Jobs, Preset, machines};
+use crate::jobs::{self, Jobs, Preset};
+use crate::machines::{self, machine_table};
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [
@@ -44,7 +45,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                     reader.examiner.tell(&file.label, machines::summary(&machines));
                     machines
                 }
-                None => jobs::machine_table::read(reader, &file, &PRESET)?,
+                None => machine_table::read(reader, &file, &PRESET.machine_defaults())?,
             }
         }
         table => jobs::machines_of(reader, table.as_deref(), &jobs, &PRESET)?,

@@ -7,6 +7,7 @@ mod built_in;
 pub(crate) mod dlrm;
 pub(crate) mod helios;
 pub(crate) mod huawei;
+pub(crate) mod not_found;
 pub(crate) mod opendc;
 pub(crate) mod pbs;
 pub(crate) mod philly;
@@ -15,7 +16,12 @@ pub(crate) mod sacct;
 mod tests;
 mod usage_extracts;
 
+use std::fmt::Write as _;
+
+use traces_model::error::TraceError;
+
 use crate::format::Format;
+use crate::source::Source;
 
 /// The formats, in the order of help and errors.
 pub(crate) const ALL: &[Format] = &[
@@ -49,3 +55,58 @@ pub(crate) const ALL: &[Format] = &[
     usage_extracts::GOOGLE_SERVICES,
     usage_extracts::BITBRAINS,
 ];
+
+/// Name and one-line description of each format.
+pub const FORMATS: &[(&str, &str)] = &{
+    let (mut all, mut at) = ([("", ""); ALL.len()], 0);
+    while at < all.len() {
+        all[at] = (ALL[at].name, ALL[at].about);
+        at += 1;
+    }
+    all
+};
+
+impl Format {
+    /// Returns all formats.
+    #[must_use]
+    pub const fn all() -> &'static [Self] {
+        ALL
+    }
+
+    /// Returns a line for each format, for `--help`.
+    #[must_use]
+    pub fn help() -> String {
+        let mut help =
+            "The trace: a path (its format is detected), or one of the forms below. A file named - is \
+            standard input.\n"
+                .to_owned();
+        ALL.iter().for_each(|it| _ = write!(help, "\n{}\n    {}", it.syntax, it.about));
+        help
+    }
+}
+
+/// Returns the format of a source, which has to take the source's options.
+pub(crate) fn of(source: &Source<'_>) -> Result<&'static Format, TraceError> {
+    if let Some(error) = not_found::public_trace(source) {
+        return Err(error);
+    }
+    let format = ALL.iter().find(|it| it.name == source.format);
+    let format = format.ok_or_else(|| not_found::without_format(source))?;
+    if format.name == built_in::GOOGLE_2011_4H.name && source.path.is_some() {
+        return Err(not_found::unknown_format(source));
+    }
+    let reading = &source.reading;
+    if !reading.cluster.is_empty() && !format.takes[0] {
+        return Err(source.error("it has machines of its own, so --cluster does not apply"));
+    }
+    if !reading.columns.is_empty() && !format.takes[1] {
+        return Err(source.error("its columns are fixed, so --columns does not apply"));
+    }
+    if reading.slurm_conf.is_some() && !format.is_log() {
+        return Err(source.error("--slurm-conf is for a table of jobs or an SWF log"));
+    }
+    if reading.tables && format.name != "google-2011" {
+        return Err(source.error("--tables is for a folder that `replay --events` wrote"));
+    }
+    Ok(format)
+}

@@ -16,7 +16,8 @@ use traces_tables::records::{Records, parse_json};
 use traces_tables::rows::{Layout, rounded};
 
 use crate::format::{Format, Reader};
-use crate::jobs::{self, Jobs, Preset, machines};
+use crate::jobs::{self, Jobs, Preset};
+use crate::machines;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     [

@@ -27,7 +27,8 @@ use traces_tables::input::InputFile;
 
 use self::kinds::{Class, KINDS, Kind};
 use crate::format::{Format, Parents, Reader};
-use crate::jobs::machines::{add_alike, of_cluster};
+use crate::machines::add_alike;
+use crate::machines::cluster::of_cluster;
 use crate::scaled::scatter;
 use crate::services;
 

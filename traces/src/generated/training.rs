@@ -12,8 +12,9 @@ use traces_model::scale::priority_of;
 
 use super::{DAILY_SWING, DAY_S, Draws};
 use crate::format::Reader;
-use crate::jobs::machines::{add_alike, of_cluster};
 use crate::jobs::{self, JobRow, Jobs};
+use crate::machines::add_alike;
+use crate::machines::cluster::of_cluster;
 
 const GPUS_PER_MACHINE: u32 = 8;
 const MILLI_CPU_PER_GPU: u64 = 8_000;

@@ -182,6 +182,33 @@ impl Event for JobEvent {
 
 fn task_event_kind(row: &Row<'_>, column: usize) -> Result<TaskEventKind, TraceError> {
     row.code(column, "a task event type, 0 to 8", |code| {
-        super::write::KINDS.get(usize::from(code)).copied()
+        crate::google_2011::event::KINDS.get(usize::from(code)).copied()
     })
+}
+
+/// The kinds by their codes.
+pub(crate) const KINDS: [TaskEventKind; 9] = [
+    TaskEventKind::Submit,
+    TaskEventKind::Schedule,
+    TaskEventKind::Evict,
+    TaskEventKind::Fail,
+    TaskEventKind::Finish,
+    TaskEventKind::Kill,
+    TaskEventKind::Lost,
+    TaskEventKind::UpdatePending,
+    TaskEventKind::UpdateRunning,
+];
+
+pub(crate) fn code(kind: TaskEventKind) -> u8 {
+    match kind {
+        TaskEventKind::Submit => 0,
+        TaskEventKind::Schedule => 1,
+        TaskEventKind::Evict => 2,
+        TaskEventKind::Fail => 3,
+        TaskEventKind::Finish => 4,
+        TaskEventKind::Kill => 5,
+        TaskEventKind::Lost => 6,
+        TaskEventKind::UpdatePending => 7,
+        TaskEventKind::UpdateRunning => 8,
+    }
 }

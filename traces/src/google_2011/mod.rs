@@ -11,7 +11,7 @@
 //! the README of the bundled files, in [`time_zero`] and in [`snapshot`].
 
 mod audit;
-mod event;
+pub(crate) mod event;
 mod fields;
 mod history;
 mod kinship;
@@ -22,10 +22,10 @@ mod spool;
 pub(crate) mod stored;
 mod stream;
 pub(crate) mod t0;
-mod tables;
+pub(crate) mod tables;
 mod time_zero;
 mod usage;
-pub(crate) mod write;
+pub(crate) mod workload_file;
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -43,8 +43,6 @@ pub(crate) use self::tables::Tables;
 use self::tables::{JOB_EVENTS, TASK_EVENTS};
 use self::time_zero::TimeZero;
 pub(crate) use self::usage::INCOMPLETE as INCOMPLETE_USAGE;
-pub use self::write::TableWriter;
-pub(crate) use self::write::tables_hash;
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;

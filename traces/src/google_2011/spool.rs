@@ -24,9 +24,9 @@ use traces_tables::input::unreadable;
 
 use super::Tables;
 use super::history::Builder;
-use super::write::{KINDS, code};
 use crate::cache::Files;
 use crate::format::Reader;
+use crate::google_2011::event::{KINDS, code};
 
 /// Length of a window, if the trace has at most [`WINDOW_COUNT_MAX`] of them. Each has an open file.
 const WINDOW_US: TimeUs = 2 * 3_600_000_000;

@@ -4,17 +4,17 @@ use std::path::{Path, PathBuf};
 
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
-use traces_tables::input::{InputFile, InputHash, label};
+use traces_tables::input::{InputFile, InputHash, label, listed};
 
 use super::{event, layout};
 use crate::cache::Cache;
+use crate::google_2011::workload_file::Header;
 use crate::source::Source;
-use crate::workload_file::Header;
 
 /// Names of the tables, each a folder of parts.
-pub(super) const MACHINE_EVENTS: &str = "machine_events";
-pub(super) const TASK_EVENTS: &str = "task_events";
-pub(super) const JOB_EVENTS: &str = "job_events";
+pub(crate) const MACHINE_EVENTS: &str = "machine_events";
+pub(crate) const TASK_EVENTS: &str = "task_events";
+pub(crate) const JOB_EVENTS: &str = "job_events";
 pub(super) const TASK_USAGE: &str = "task_usage";
 
 /// The tables.
@@ -45,10 +45,10 @@ enum Origin {
 impl Tables {
     /// Returns the tables of a source.
     pub(crate) fn of(source: &Source<'_>, examiner: &mut Examiner) -> Result<Self, TraceError> {
-        match (source.format, source.path) {
-            ("google-2011-4h", None) => Ok(Self::bundled()),
-            ("google-2011-4h", Some(_)) => Err(crate::not_found::unknown_format(source)),
-            _ => Self::find(&source.folder()?, examiner),
+        if source.format == "google-2011-4h" {
+            Ok(Self::bundled())
+        } else {
+            Self::find(&source.folder()?, examiner)
         }
     }
 
@@ -123,4 +123,15 @@ impl Part {
         hash.add(&self.name, &file);
         Ok(file)
     }
+}
+
+/// Returns a hash of all files in the folders of the three tables.
+pub(crate) fn tables_hash(folder: &Path) -> Result<String, TraceError> {
+    let mut hash = InputHash::default();
+    for table in [MACHINE_EVENTS, TASK_EVENTS, JOB_EVENTS] {
+        for (name, path) in listed(&folder.join(table))? {
+            hash.add(&name, &InputFile::read(&path)?);
+        }
+    }
+    Ok(hash.finish())
 }

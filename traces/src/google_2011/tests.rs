@@ -7,8 +7,9 @@ use traces_model::doctor::ReadOptions;
 use traces_model::finding::FindingKind;
 use traces_model::history::{Arrival, HistoryOptions};
 
+use crate::load;
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
-use crate::{Trace, Workload, load};
+use crate::trace::{Trace, Workload};
 
 const MACHINES: &str = "0,5,0,hashB,0.5,0.2493\n0,6,0,hashA,0.25,0.25\n700,7,0,hashA,1,1\n";
 const TASKS: &str = "\

@@ -12,6 +12,7 @@
 mod order;
 pub(crate) mod rows;
 pub(crate) mod runs;
+pub(crate) mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -31,9 +32,9 @@ use traces_tables::input::{Reach, files_in, label};
 use traces_tables::rows::plain;
 
 use self::rows::{Rows, Table};
-use crate::export::settings::ExportSettings;
 use crate::format::{Format, Reader};
 use crate::google_2011::Builder;
+use crate::google_2019::settings::ExportSettings;
 use crate::rules::{Rules, Test};
 
 pub(crate) const FORMAT: Format = Format {

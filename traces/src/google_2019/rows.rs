@@ -18,9 +18,9 @@ use traces_tables::records::Records;
 use traces_tables::rows::{LIST_SEPARATOR, Layout, Value, items, plain, rounded};
 
 use super::runs::{self, Ending};
-use crate::export::settings::ExportSettings;
 use crate::format::Reader;
 use crate::google_2011::INCOMPLETE_USAGE;
+use crate::google_2019::settings::ExportSettings;
 use crate::rules::{Rules, Test};
 
 /// The tables, in the order of reading.

@@ -14,11 +14,11 @@ use traces_model::submissions::{NEVER_STARTED, Run, Submission, Submissions, job
 use traces_model::usage::curves::TaskRange;
 
 use super::division::{Adjustment, Divider, Division};
-use super::gigabytes::{self, Request};
 use super::read::{JobRow, Jobs};
 use super::rooms::Rooms;
 use super::span::{self, CPU, Part};
 use crate::format::{Parents, Reader};
+use crate::machines::gigabytes::{self, Request};
 
 pub(super) const DAY_US: u64 = 86_400_000_000;
 

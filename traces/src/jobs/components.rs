@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use traces_model::doctor::Examiner;
 use traces_model::finding::FindingKind;
 
-use super::gpu_types::NO_GPUS;
 use super::mixed_nodes::WholeNodes;
 use super::read::{JobRow, Jobs};
 use super::rooms::Rooms;
 use super::span::{self, Amounts, Part, Sizes};
 use super::unequal_nodes;
+use crate::machines::gpu_types::NO_GPUS;
 
 /// The note about the jobs that lose their type.
 pub(crate) const WITHOUT_TYPE: &str = "heterogeneous jobs whose components cannot all be held to one GPU type, and which may use any GPU";

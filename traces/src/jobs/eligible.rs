@@ -12,8 +12,8 @@ use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::needs_order;
 use traces_tables::records::Records;
 
-use super::fields::ELIGIBLE;
 use super::read::{JobRow, Jobs};
+use crate::job_fields::ELIGIBLE;
 
 /// What the number 1 becomes when it is read as a time.
 const ONE_SECOND_US: u64 = 1_000_000;

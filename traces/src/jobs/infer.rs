@@ -12,9 +12,10 @@ use cell::{Capacity, Machine, MilliCpu};
 use traces_model::submissions::{Run, TASK_COUNT_MAX};
 use traces_tables::rows::items;
 
-use super::machines::{COUNT_MAX, add_alike, add_node, divided, join_partition};
 use super::read::{JobRow, Jobs};
-use super::{features, gpu_types};
+use crate::machines::{
+    COUNT_MAX, add_alike, add_node, divided, features, gpu_types, join_partition,
+};
 
 /// GPUs of a node, where nothing else tells: those of the usual servers.
 const GPUS_OF_A_NODE: u64 = 8;

@@ -9,10 +9,9 @@ use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::doctor::Examiner;
 use traces_tables::rows::rounded;
 
-use super::gpu_types;
-use super::machines::{COUNT_MAX, divided, scale_terms};
 use super::read::Jobs;
 use super::span::{self, Amounts, CPU, DISK, GPU, RAM};
+use crate::machines::{COUNT_MAX, divided, gpu_types, scale_terms};
 
 /// For the size of each machine that is a part of a node, the size of the largest such node.
 pub(super) type WholeNodes = BTreeMap<Capacity, Capacity>;

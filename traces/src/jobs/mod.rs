@@ -3,15 +3,13 @@
 //! In: a table of jobs, and a table of machines or `--cluster`. Out: a [`History`]. Named formats are
 //! [`Preset`]s of this reader.
 //!
-//! - `fields`: the columns. `preset`: what a named format adds.
+//! - `preset`: what a named format adds.
 //! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
 //! - `eligible`: delays the jobs that entered the queue after their submission.
 //! - `extra_columns`: the columns that only users' policies and metrics read.
-//! - `machines`: the machines. `machine_table` reads them, and `infer` finds them from the jobs.
-//!   `offer`: their prices and other terms.
-//! - `rooms`: which of them a job may use, by its partition, its `features` and its type of GPU
-//!   (`gpu_types`, `mixed_nodes`, `components`).
-//! - `gigabytes`: warns of jobs that miss a machine size only because a GB is less than a GiB.
+//! - `infer`: finds the machines from the jobs.
+//! - `rooms`: which machines a job may use, by its partition, its features and its type of GPU
+//!   (`mixed_nodes`, `components`).
 //! - `build`: makes tasks of the jobs, and the history.
 //! - `division`: divides a job among nodes, with `span` or `unequal_nodes`.
 
@@ -20,15 +18,8 @@ pub(crate) mod components;
 mod division;
 mod eligible;
 pub(crate) mod extra_columns;
-pub(crate) mod features;
-pub(crate) mod fields;
-pub(crate) mod gigabytes;
-pub(crate) mod gpu_types;
 pub(crate) mod infer;
-pub(crate) mod machine_table;
-pub(crate) mod machines;
 mod mixed_nodes;
-pub(crate) mod offer;
 mod plausibility;
 mod preset;
 pub(crate) mod read;
@@ -42,6 +33,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cell::Machine;
+
+use crate::machines::cluster::of_cluster;
+use crate::machines::{self, features, gpu_types, machine_table};
 
 pub(crate) use self::build::{DATE_US_MIN, build, origin_us};
 use self::infer::Inferred;
@@ -110,7 +104,9 @@ fn stated(
     preset: &Preset,
 ) -> Result<Vec<Machine>, TraceError> {
     let source = reader.source;
-    if table.is_none() && read::choices(reader)?.iter().any(|it| it.field.starts_with("machine.")) {
+    if table.is_none()
+        && machine_table::choices(reader)?.iter().any(|it| it.field.starts_with("machine."))
+    {
         return Err(
             source.error("--columns names a field of machines, but there is no table of machines")
         );
@@ -132,12 +128,12 @@ fn stated(
             .tell(&jobs.file, format!("the cluster is inferred from {by}, and {doubt}: {written}"));
         return Ok(inferred.machines);
     }
-    match (table, machines::of_cluster(reader)?) {
+    match (table, of_cluster(reader)?) {
         (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error("name a table of machines or --catalogue, not both; its rows with a `max` are for rent")),
         (Some(_), Some(_)) => Err(source.error("name a table of machines or --cluster, not both")),
         (Some(table), None) => {
             let file = reader.read_table(table)?;
-            machine_table::read(reader, &file, preset)
+            machine_table::read(reader, &file, &preset.machine_defaults())
         }
         (None, Some(machines)) => Ok(machines),
         (None, None) => Err(match Inferred::of(jobs) {

@@ -10,6 +10,7 @@ use traces_tables::mapped::{Choice, OwnRows};
 use traces_tables::records::Records;
 
 use super::read::{JobRow, Jobs};
+use crate::machines::machine_table::Defaults;
 
 /// The further columns that a format reads itself, by their place in [`Preset::extra`].
 pub(crate) struct Extra<'a> {
@@ -89,6 +90,10 @@ impl Preset {
         time_advice: None,
         gpu_advice: "if an unread column has them, add --columns gpu=COLUMN",
     };
+
+    pub(crate) fn machine_defaults(&self) -> Defaults {
+        Defaults { choices: self.choices(), gpus_of_a_node: self.gpus_of_a_node }
+    }
 
     pub(super) fn choices(&self) -> Vec<Choice<'static>> {
         self.columns.iter().filter_map(|text| Choice::parse(text)).collect()

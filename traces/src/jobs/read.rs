@@ -22,14 +22,15 @@ use traces_tables::rows::items;
 
 use super::eligible::EligibleColumn;
 use super::extra_columns::ExtraRows;
-use super::fields::{
+use super::plausibility;
+use super::preset::{Extra, Preset};
+use crate::format::Reader;
+use crate::job_fields::{
     ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
     GPU_TYPE, HOSTS, ID, KIND, MAX_TASKS, MIN_TASKS, NODES, PARTITION, PER_MACHINE, PRIORITY, RAM,
     REQUESTED, SCHEMA, SERVICE, START, STATE, STEPS, SUBMIT, TASKS, USER,
 };
-use super::preset::{Extra, Preset};
-use super::{machine_table, plausibility};
-use crate::format::Reader;
+use crate::machines::machine_table::{self, choices};
 
 /// Beginnings of the states of a job that did not finish.
 const FAILED: [&str; 10] =
@@ -174,11 +175,6 @@ pub(crate) struct Jobs {
     pub(crate) gpu_advice: &'static str,
     /// Whether a job that is larger than a node spans nodes.
     pub(crate) spans: bool,
-}
-
-/// Returns the user's choices for jobs and for machines.
-pub(super) fn choices<'a>(reader: &Reader<'a>) -> Result<Vec<Choice<'a>>, TraceError> {
-    reader.source.choices(&[SCHEMA.choosable(), machine_table::SCHEMA.choosable()].concat())
 }
 
 /// Lists the files of a table that is a folder. Spark and Arrow begin the names of their own files with `_`.

@@ -6,9 +6,8 @@ use cell::{Constraint, Machine};
 use traces_model::doctor::Examiner;
 use traces_model::finding::FindingKind;
 
-use super::machines::{Partitions, Room};
 use super::read::{JobRow, Jobs};
-use super::{features, gpu_types};
+use crate::machines::{Partitions, Room, features, gpu_types};
 
 /// By the numbers of partition and features; `None` if there is no such machine.
 type ByWish = BTreeMap<[u32; 2], Option<Room>>;

@@ -334,7 +334,7 @@ fn eligible_without_times_is_a_warning_unless_the_user_chose_the_column() {
 /// A field that is added to the list joins this test by itself.
 #[test]
 fn a_column_that_version_0_3_ignored_may_hold_anything() {
-    let newer_fields = &super::fields::FIELDS[super::fields::ELIGIBLE..];
+    let newer_fields = &crate::job_fields::FIELDS[crate::job_fields::ELIGIBLE..];
     let names = newer_fields.iter().flat_map(|field| field.usual.split_whitespace());
     for column in names.chain(["parents", "jobstate"]) {
         for values in [["yes", "no"], ["1", "0"], ["-1.5", ""], ["x[", "(y*2"]] {

@@ -29,7 +29,7 @@ use traces_model::doctor::{Examiner, ReadOptions};
 use traces_model::error::TraceError;
 use traces_tables::input::{self, InputFile, InputHash, Reach};
 
-use crate::{Trace, Workload};
+use crate::trace::{Trace, Workload};
 
 /// Reads all files of a folder and of the folders below it, or one file.
 pub(crate) fn read(
@@ -63,7 +63,7 @@ pub fn load_with_pod(cluster: &str, pod: &str, options: ReadOptions) -> Result<T
         read_folder(&input::path(pod), &mut examiner, &mut hash)?.into_probe(pod, &mut examiner)?;
     let manifests = read_folder(&input::path(cluster), &mut examiner, &mut hash)?;
     let cell = manifests.into_cell_with(probe, &mut examiner)?;
-    crate::finish(&format!("manifests:{cluster}"), cell, Workload::All, examiner, hash)
+    crate::trace::finish(&format!("manifests:{cluster}"), cell, Workload::All, examiner, hash)
 }
 
 /// Returns the documents of a file, or of all files in and below a folder, each with the name of its file.

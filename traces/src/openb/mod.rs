@@ -20,7 +20,6 @@ mod history;
 mod tests;
 
 use std::collections::{BTreeSet, HashSet};
-use std::path::PathBuf;
 
 use cell::{
     Attributes, Bytes, Capacity, Cell, Job, JobKind, Machine, MilliCpu, Priority, Resources, Task,
@@ -29,6 +28,7 @@ use cell::{
 
 use self::gpu::Models;
 pub(crate) use self::history::history;
+use crate::source::Lists;
 use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
@@ -36,7 +36,7 @@ use traces_tables::input::{InputFile, InputHash};
 use traces_tables::table::{Header, Row, Table};
 
 use crate::format::Reader;
-use crate::jobs::machines::of_cluster;
+use crate::machines::cluster::of_cluster;
 use crate::other_traces;
 
 /// Attribute that contains the type of a machine's GPUs.
@@ -74,12 +74,6 @@ type Oddity = (FindingKind, &'static str);
 
 /// Reads something of a row, and adds whatever is odd about it.
 type RowReader<T> = dyn Fn(&Row<'_>, &mut Vec<Oddity>) -> Result<T, TraceError>;
-
-/// The paths of a node list and a pod list.
-pub(crate) struct Lists {
-    pub(crate) nodes: PathBuf,
-    pub(crate) pods: PathBuf,
-}
 
 impl Lists {
     /// Returns the files of both lists.

@@ -4,8 +4,9 @@ use cell::{GpuRequest, MilliGpu};
 use traces_model::doctor::ReadOptions;
 
 use super::*;
+use crate::load;
 use crate::testing::{LENIENT, STRICT, folder_with, message};
-use crate::{Trace, Workload, load};
+use crate::trace::{Trace, Workload};
 
 const NODES: &str = "sn,cpu_milli,memory_mib,gpu,model\nn0,32000,1024,0,\nn1,8000,2048,2,T4\n";
 const POD_HEADER: &str = "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,qos,pod_phase,\

@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use cell::{Cell, Host, Job, Machine, MachineId, Task, TaskState};
 use traces_model::error::TraceError;
 
-use crate::Trace;
 use crate::scaled::scatter;
 use crate::source::Source;
+use crate::trace::Trace;
 
 pub(crate) use over_time::draw as draw_over_time;
 

@@ -9,7 +9,7 @@ use traces_tables::mapped::units::Kind;
 use traces_tables::rows::rounded;
 
 use super::{COLUMNS, Line, MEMORY, PARTITION};
-use crate::jobs::machines::Partitions;
+use crate::machines::Partitions;
 use crate::source::Source;
 
 /// The fields that a user named, by their positions from 0.

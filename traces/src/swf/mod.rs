@@ -42,7 +42,8 @@ use traces_tables::table::{Header, Row, Table};
 use self::asked::Asked;
 use self::header::Size;
 use crate::format::Reader;
-use crate::jobs::machines::{self, Partitions, Room};
+use crate::machines::cluster::of_cluster;
+use crate::machines::{self, Partitions, Room};
 use crate::reading::MachineForm;
 
 const COLUMNS: &[&str] = &[
@@ -123,7 +124,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         return Err(TraceError::Empty { given: source.given.to_owned(), what: "job" });
     }
     let asked = Asked::of(source)?;
-    let mut machines = match machines::of_cluster(reader)? {
+    let mut machines = match of_cluster(reader)? {
         Some(machines) => machines,
         None => machines_of_header(&file, &text, &asked)?,
     };

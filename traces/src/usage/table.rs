@@ -17,8 +17,8 @@ use traces_tables::mapped::{
 };
 use traces_tables::records::Records;
 
+use crate::job_fields::BESIDE_JOBS;
 use crate::jobs::DATE_US_MIN;
-use crate::jobs::fields::BESIDE_JOBS;
 
 const SCHEMA: Schema = Schema {
     prefix: "usage.",

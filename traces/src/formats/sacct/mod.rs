@@ -18,8 +18,8 @@ use traces_tables::mapped::units::Kind;
 use traces_tables::rows::rounded;
 
 use crate::format::{Format, Probe};
-use crate::gres;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, components};
+use crate::machines::gres;
 
 pub(super) const FORMAT: Format = Format::of_jobs(
     ["sacct", "sacct:[NODES,]JOBS", "the history of a Slurm cluster, from `sacct` and `sinfo`"],

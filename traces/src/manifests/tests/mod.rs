@@ -12,8 +12,9 @@ use cell::{Cell, Constraint, Host, MachineId, Predicate, Strength, TaskState};
 use traces_model::doctor::ReadOptions;
 use traces_model::finding::FindingKind;
 
+use crate::load;
 use crate::testing::{LENIENT, STRICT, folder_with, message};
-use crate::{Trace, load};
+use crate::trace::Trace;
 
 /// Two nodes, each a document.
 const NODES: &str = "\

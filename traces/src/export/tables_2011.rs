@@ -1,11 +1,11 @@
-//! Writes a cell's events as tables that this module reads.
+//! Writes a cell's events as the tables of Google's trace of 2011.
 //!
 //! In: the machines and tasks of a [`History`], and what happens to them. Out: `machine_events`,
 //! `task_events` and `job_events`, each a folder with one part. The parts have other names until
 //! they are complete, so that nobody reads half a table.
 //!
 //! Amounts are shares of the largest machine, or of Google's if that is larger. What the tables cannot hold is in the
-//! [workload file](crate::workload_file) beside them.
+//! [workload file](crate::google_2011::workload_file) beside them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,7 +17,6 @@ use cell::MachineId;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-use traces_model::error::TraceError;
 use traces_model::events::{
     BEGIN_US, Happened, MachineEvent, MachineEventKind, TaskEventKind, machine_event,
     machine_events, number_of,
@@ -25,10 +24,11 @@ use traces_model::events::{
 use traces_model::history::History;
 use traces_model::keys::{TaskKey, TimeUs};
 use traces_model::scale::{self, Scale};
-use traces_tables::input::{InputFile, InputHash, listed};
 
-use super::tables::{JOB_EVENTS, MACHINE_EVENTS, TASK_EVENTS};
-use crate::workload_file::{self, Header};
+use crate::google_2011::event::code;
+use crate::google_2011::tables::{JOB_EVENTS, MACHINE_EVENTS, TASK_EVENTS, tables_hash};
+use crate::google_2011::workload_file::{self, Header};
+use crate::traits::{Traits, traits};
 
 const PART: &str = "part-00000-of-00001.csv.gz";
 const UNFINISHED: &str = "unfinished.gz";
@@ -94,8 +94,9 @@ impl TableWriter {
             milli_cpu: largest.milli_cpu.max(Scale::USUAL.milli_cpu),
             bytes: largest.bytes.max(Scale::USUAL.bytes),
         };
+        let Traits { is_google_2011, is_job_table, .. } = traits(&history.source);
         let mut tables = Self {
-            header: Header::new(scale, history),
+            header: Header { is_google_2011, is_job_table, ..Header::new(scale, history) },
             workload: None,
             folder: folder.to_owned(),
             machines: begin(folder, MACHINE_EVENTS)?,
@@ -156,7 +157,7 @@ impl TableWriter {
         generator: Option<String>,
         holds_never_ran: bool,
     ) {
-        let traits = crate::traits(&workload.source);
+        let traits = traits(&workload.source);
         (self.header.is_google_2011, self.header.is_job_table) =
             (traits.is_google_2011, traits.is_job_table && generator.is_none());
         self.header.holds_never_ran = holds_never_ran || workload.holds_never_ran;
@@ -310,17 +311,6 @@ impl TableWriter {
     }
 }
 
-/// Returns a hash of all files in the folders of the three tables.
-pub(crate) fn tables_hash(folder: &Path) -> Result<String, TraceError> {
-    let mut hash = InputHash::default();
-    for table in [MACHINE_EVENTS, TASK_EVENTS, JOB_EVENTS] {
-        for (name, path) in listed(&folder.join(table))? {
-            hash.add(&name, &InputFile::read(&path)?);
-        }
-    }
-    Ok(hash.finish())
-}
-
 fn begin(folder: &Path, table: &str) -> io::Result<Table> {
     File::create(folder.join(table).join(UNFINISHED)).map(packed)
 }
@@ -369,33 +359,6 @@ fn write_share(row: &mut String, amount: u64, of_one: u64) {
     if part > 0 {
         let decimals = format!("{part:012}");
         let _ = write!(row, ".{}", decimals.trim_end_matches('0'));
-    }
-}
-
-/// The kinds by their codes.
-pub(super) const KINDS: [TaskEventKind; 9] = [
-    TaskEventKind::Submit,
-    TaskEventKind::Schedule,
-    TaskEventKind::Evict,
-    TaskEventKind::Fail,
-    TaskEventKind::Finish,
-    TaskEventKind::Kill,
-    TaskEventKind::Lost,
-    TaskEventKind::UpdatePending,
-    TaskEventKind::UpdateRunning,
-];
-
-pub(super) fn code(kind: TaskEventKind) -> u8 {
-    match kind {
-        TaskEventKind::Submit => 0,
-        TaskEventKind::Schedule => 1,
-        TaskEventKind::Evict => 2,
-        TaskEventKind::Fail => 3,
-        TaskEventKind::Finish => 4,
-        TaskEventKind::Kill => 5,
-        TaskEventKind::Lost => 6,
-        TaskEventKind::UpdatePending => 7,
-        TaskEventKind::UpdateRunning => 8,
     }
 }
 

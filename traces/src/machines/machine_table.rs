@@ -15,17 +15,14 @@ use traces_tables::mapped::{Choice, Field, Opening, Schema};
 use traces_tables::records::Records;
 use traces_tables::rows::{items, plain, too_long};
 
-use super::machines::{
-    COUNT_MAX, add_alike, add_node, divided, gpus_of_a_node, join_partition, set_type,
-    shrink_to_one_machine, summary,
-};
-use super::offer::{self, Offer, add_spare};
-use super::preset::Preset;
-use super::read::choices;
-use super::{features, gpu_types};
 use crate::format::Reader;
-use crate::jobs::fields::BESIDE_JOBS;
-use crate::slurm_conf::{self, listings};
+use crate::job_fields::{self, BESIDE_JOBS};
+use crate::machines::offer::{self, Offer, add_spare};
+use crate::machines::slurm_conf::{self, listings};
+use crate::machines::{
+    COUNT_MAX, add_alike, add_node, divided, features, gpu_types, gpus_of_a_node, join_partition,
+    set_type, shrink_to_one_machine, summary,
+};
 
 pub(crate) const SCHEMA: Schema = Schema {
     prefix: "machine.",
@@ -99,11 +96,26 @@ pub(crate) const GPU_TYPE: usize = 17;
 /// Most bytes of a machine's name, type or list of features. Our own limit: each of a million machines has a copy.
 const TEXT_BYTES_MAX: usize = 4096;
 
+/// What a format assumes about its table of machines.
+#[derive(Default)]
+pub(crate) struct Defaults {
+    /// The defaults of `--columns`, each for a table that has its column.
+    pub(crate) choices: Vec<Choice<'static>>,
+    /// The GPUs of a machine whose table states none.
+    pub(crate) gpus_of_a_node: u32,
+}
+
+/// Returns the user's choices for jobs and for machines.
+/// Returns what `--columns` says about the tables of jobs and of machines.
+pub(crate) fn choices<'a>(reader: &Reader<'a>) -> Result<Vec<Choice<'a>>, TraceError> {
+    reader.source.choices(&[job_fields::SCHEMA.choosable(), SCHEMA.choosable()].concat())
+}
+
 /// Reads a table of machines, or any listing of Slurm's nodes, and says what it adds up to.
 pub(crate) fn read(
     reader: &mut Reader<'_>,
     file: &InputFile,
-    preset: &Preset,
+    defaults: &Defaults,
 ) -> Result<Vec<Machine>, TraceError> {
     let mut machines = Vec::new();
     if listings::is_conf(file) {
@@ -117,7 +129,7 @@ pub(crate) fn read(
             format!("its {node_count} nodes are read as {} machines", machines.len()),
         );
     } else {
-        machines = read_rows(file, &choices(reader)?, preset, &mut reader.examiner)?;
+        machines = read_rows(file, &choices(reader)?, defaults, &mut reader.examiner)?;
     }
     reader.examiner.tell(&file.label, summary(&machines));
     Ok(machines)
@@ -126,18 +138,20 @@ pub(crate) fn read(
 pub(crate) fn read_rows(
     file: &InputFile,
     user: &[Choice<'_>],
-    preset: &Preset,
+    defaults: &Defaults,
     examiner: &mut Examiner,
 ) -> Result<Vec<Machine>, TraceError> {
     let opening = Opening {
-        defaults: &preset.choices(),
+        defaults: &defaults.choices,
         own_rows: listings::open,
         ..Opening::new(&SCHEMA, user)
     };
     let mut table = opening.open(file)?;
     let usual_gpus = match table.check_required() {
         Ok(()) => 0,
-        Err(_) if preset.gpus_of_a_node > 0 && table.mapping.has(COUNT) => preset.gpus_of_a_node,
+        Err(_) if defaults.gpus_of_a_node > 0 && table.mapping.has(COUNT) => {
+            defaults.gpus_of_a_node
+        }
         Err(_) if table.mapping.layout.is_some() => {
             return Err(table.records.lacks("CPUS", &format!("; {}", listings::ADVICE)));
         }

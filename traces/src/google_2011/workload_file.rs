@@ -29,7 +29,7 @@ use traces_tables::input::watch::{self, Aspect};
 use traces_tables::input::{self, InputFile};
 
 use crate::format::Reader;
-use crate::google_2011::tables_hash;
+use crate::google_2011::tables::tables_hash;
 use crate::rules::Rules;
 use crate::source::Source;
 
@@ -59,7 +59,6 @@ pub(crate) struct Header {
 
 impl Header {
     pub(crate) fn new(scale: Scale, history: &History) -> Self {
-        let traits = crate::traits(&history.source);
         Self {
             workload_file: VERSION,
             scale,
@@ -69,8 +68,8 @@ impl Header {
                     || history.first_numbers().iter().any(|&it| {
                         history.lives.get(it as usize).is_some_and(|it| it.key.index > 0)
                     })),
-            is_google_2011: traits.is_google_2011,
-            is_job_table: traits.is_job_table,
+            is_google_2011: false,
+            is_job_table: false,
             generator: None,
             holds_never_ran: false,
             tables_sha256: String::new(),

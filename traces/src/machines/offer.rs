@@ -4,10 +4,10 @@ use cell::Machine;
 use cell::cost::Terms;
 use traces_tables::mapped::units;
 
-use super::machines::add_alike;
+use crate::machines::add_alike;
 
 /// The keys of `--cluster`, in the order of their fields in a table.
-pub(super) const KEYS: [&str; 6] = ["price", "boot", "idle", "peak", "spot", "max"];
+pub(crate) const KEYS: [&str; 6] = ["price", "boot", "idle", "peak", "spot", "max"];
 
 /// What was written for one type of machines.
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,7 +20,7 @@ pub(crate) struct Offer {
 
 impl Offer {
     /// Reads a value. An error completes a sentence about it.
-    pub(super) fn set(&mut self, key: &str, text: &str) -> Result<(), &'static str> {
+    pub(crate) fn set(&mut self, key: &str, text: &str) -> Result<(), &'static str> {
         let (text, is_sound) = (text.trim(), |it: &f64| (0.0..=1e6).contains(it));
         let number = |text: &str| text.trim().parse().ok().filter(is_sound);
         match key {
@@ -53,7 +53,7 @@ impl Offer {
     }
 
     /// Gives a machine the terms, of which so many are there at first. An error has the key to blame.
-    pub(super) fn apply(
+    pub(crate) fn apply(
         &self,
         machine: &mut Machine,
         count: u64,

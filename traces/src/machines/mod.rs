@@ -1,4 +1,21 @@
-//! The machines for a table of jobs: their partitions, and the option `--cluster`.
+//! The machines on which a log of jobs is replayed.
+//!
+//! - `cluster`: the option `--cluster`. `machine_table`: a table of machines. `catalogue`: a table of types for rent.
+//! - `slurm_conf`: Slurm's settings and nodes, and its listings of them. `gres`: its syntax for GPUs.
+//! - `features`, `gpu_types`, `offer`: what a machine has besides its size, and its price and other terms.
+//! - `gigabytes`: warns of jobs that miss a machine size only because a GB is less than a GiB.
+//!
+//! This file has what they share: partitions, limits, and adding nodes.
+
+pub(crate) mod catalogue;
+pub(crate) mod cluster;
+pub(crate) mod features;
+pub(crate) mod gigabytes;
+pub(crate) mod gpu_types;
+pub(crate) mod gres;
+pub(crate) mod machine_table;
+pub(crate) mod offer;
+pub(crate) mod slurm_conf;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +24,6 @@ use cell::queue::PARTITION_PREFIX;
 use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
 use traces_model::error::TraceError;
 
-use super::offer::{self, Offer, add_spare};
-use super::{features, gpu_types};
-use crate::catalogue::Catalogue;
-use crate::format::Reader;
-use crate::reading::MachineForm;
 use crate::source::Source;
 
 /// Most machines. Our own limit, so that a slip of the pen does not fill the memory.
@@ -27,11 +39,6 @@ pub(crate) fn set_type(machine: &mut Machine, name: &str) {
 
 pub(crate) fn join_partition(machine: &mut Machine, partition: &str) {
     machine.attributes.insert(format!("{PARTITION_PREFIX}{partition}"), "true".to_owned());
-}
-
-fn has_partition_or_feature(machine: &Machine) -> bool {
-    features::has_any(machine)
-        || machine.attributes.keys().any(|key| key.starts_with(PARTITION_PREFIX))
 }
 
 /// The partitions of a cell's machines.
@@ -71,7 +78,7 @@ impl<'a> Partitions<'a> {
     }
 
     /// Returns two of these partitions that have a machine in common.
-    pub(super) fn sharing(&self, names: &[String]) -> Option<[&'a str; 2]> {
+    pub(crate) fn sharing(&self, names: &[String]) -> Option<[&'a str; 2]> {
         let used = self.members.iter().filter(|it| names.iter().any(|name| name == it.0));
         if used.clone().count() < 2 {
             return None;
@@ -90,7 +97,7 @@ impl<'a> Partitions<'a> {
     }
 
     /// Does the same for those of its machines that meet some constraints.
-    pub(super) fn room_with(&self, partition: &str, more: &[&Constraint]) -> Option<Room> {
+    pub(crate) fn room_with(&self, partition: &str, more: &[&Constraint]) -> Option<Room> {
         let rule = |name: &str, predicate| Constraint {
             attribute: format!("{PARTITION_PREFIX}{name}"),
             predicate,
@@ -135,7 +142,7 @@ pub(crate) fn gpu_count(count: u64) -> Result<u32, String> {
 
 /// Divides a node that has more GPUs than a machine may, as one with MIG instances does, into the fewest equal machines.
 /// Returns their number and their size. If the GPUs do not divide, the rest is lost.
-pub(super) fn divided(node: Capacity) -> (u64, Capacity) {
+pub(crate) fn divided(node: Capacity) -> (u64, Capacity) {
     let count = node.gpu_count.div_ceil(u32::try_from(GPU_DEVICE_COUNT_MAX).unwrap_or(1)).max(1);
     let (gpu_count, count) = (node.gpu_count / count, u64::from(count));
     let (cpu, ram) = (MilliCpu(node.cpu.0 / count), Bytes(node.ram.0 / count));
@@ -143,7 +150,7 @@ pub(super) fn divided(node: Capacity) -> (u64, Capacity) {
 }
 
 /// Multiplies the price and the power of a machine, as for a part of a node.
-pub(super) fn scale_terms(machine: &mut Machine, factor: f64) {
+pub(crate) fn scale_terms(machine: &mut Machine, factor: f64) {
     let mut terms = machine.terms();
     terms.price = terms.price.map(|price| price * factor);
     terms.power = terms.power.map(|power| power.map(|watts| watts * factor));
@@ -151,7 +158,7 @@ pub(super) fn scale_terms(machine: &mut Machine, factor: f64) {
 }
 
 /// Turns a node into one of the machines that it is [`divided`] into, and returns their number.
-pub(super) fn shrink_to_one_machine(node: &mut Machine) -> u64 {
+pub(crate) fn shrink_to_one_machine(node: &mut Machine) -> u64 {
     let count;
     (count, node.capacity) = divided(node.capacity.clone());
     if count > 1 {
@@ -177,91 +184,13 @@ pub(crate) fn add_alike(
 }
 
 /// Adds a node under its name, or the machines that it is [`divided`] into.
-pub(super) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result<(), String> {
+pub(crate) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result<(), String> {
     let parts = shrink_to_one_machine(&mut node);
     if parts > 1 {
         return add_alike(machines, parts, &node);
     }
     machines.push(node);
     Ok(())
-}
-
-const CLUSTER_FORM: &str = "write COUNT:cpu=C,ram=R,gpu=G, optionally with disk=, type=, gpu-type=, partition=, feature=, price=, \
-    idle=, peak=, max=, boot= and spot=";
-
-/// Returns the machines of `--cluster` and `--catalogue`; `None` if neither is given. Notes the rows that it leaves bare.
-pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>, TraceError> {
-    let source = reader.source;
-    let mut groups: Vec<(u64, Machine, Offer)> = Vec::new();
-    for option in &source.reading.cluster {
-        let wrong = |problem: &str| source.error(format!("--cluster {option}: {problem}"));
-        if option == INFER {
-            return Err(wrong("that is for a table of jobs, and goes with no other machines"));
-        }
-        let form = || wrong(CLUSTER_FORM);
-        for (at, mut part) in option.split(',').enumerate() {
-            if let Some((count, rest)) = part.split_once(':') {
-                let count = count
-                    .trim()
-                    .parse()
-                    .ok()
-                    .filter(|&count| count > 0 || option.contains("max"))
-                    .ok_or_else(form)?;
-                groups.push((count, Machine::default(), Offer::default()));
-                part = rest;
-            } else if at == 0 {
-                return Err(form());
-            }
-            let ((_, machine, offer), (name, value)) =
-                groups.last_mut().zip(part.split_once('=')).ok_or_else(form)?;
-            let bytes = || match value.trim().ends_with(|c: char| c.is_ascii_digit()) {
-                true => Err(wrong(&format!("{value} needs a unit, such as Gi"))),
-                false => Bytes::parse(value).map_err(|it| wrong(&it.to_string())),
-            };
-            let size = &mut machine.capacity;
-            match name.trim() {
-                "cpu" => size.cpu = MilliCpu::parse(value).map_err(|it| wrong(&it.to_string()))?,
-                "ram" | "memory" => size.ram = bytes()?,
-                "disk" => size.disk = Some(bytes()?),
-                "gpu" => {
-                    let count = gpu_count(value.trim().parse().map_err(|_| form())?);
-                    size.gpu_count = count.map_err(|it| wrong(&format!("{value} {it}")))?;
-                }
-                "partition" => join_partition(machine, value.trim()),
-                "type" => set_type(machine, value.trim()),
-                "gpu-type" => gpu_types::add(machine, value.trim()),
-                "feature" => features::add(machine, value.trim()),
-                key if offer::KEYS.contains(&key) => {
-                    offer.set(key, value).map_err(|it| wrong(&format!("{part} {it}")))?
-                }
-                key => return Err(wrong(&format!("unknown key `{key}`; {CLUSTER_FORM}"))),
-            }
-        }
-    }
-    let mut machines = Vec::new();
-    for (count, mut model, offer) in groups {
-        offer
-            .apply(&mut model, count, false)
-            .map_err(|(key, problem)| source.error(format!("--cluster: `{key}` {problem}")))?;
-        let spare_count = offer.most.map_or(0, |it| it - count);
-        let added = add_alike(&mut machines, count, &model)
-            .and_then(|()| add_spare(&mut machines, spare_count, &model));
-        added.map_err(|problem| source.error(format!("--cluster {problem}")))?;
-    }
-    if let Some(path) = &source.reading.catalogue {
-        let catalogue =
-            Catalogue::read_with(path, &source.table_options(reader.examiner.options()))?;
-        // Readers look for partitions and features on every machine, and `--slurm-conf` can add features.
-        let listed = catalogue.types.iter().map(|listed| &listed.machine);
-        let needs_attributes = source.reading.slurm_conf.is_some()
-            || reader.has_gpu_types
-            || machines.iter().chain(listed).any(has_partition_or_feature);
-        let form =
-            if needs_attributes { MachineForm::Complete } else { source.reading.machine_form };
-        reader.bare_rows =
-            catalogue.add_to(&mut machines, form).map_err(|problem| source.error(problem))?;
-    }
-    Ok(source.reading.states_machines().then_some(machines))
 }
 
 /// Checks the GPUs of a node in a table. Our own limit is 16 devices in 16 instances each.

@@ -6,7 +6,7 @@ use traces_tables::mapped::KnownLayout;
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::records::Records;
 
-use crate::jobs::machine_table::{CPU, GPU, GPU_TYPE, NAME, PRICE, RAM, TYPE};
+use crate::machines::machine_table::{CPU, GPU, GPU_TYPE, NAME, PRICE, RAM, TYPE};
 
 /// The CSV export of instances.vantage.sh. Its `Name` is a description that several types share.
 const VANTAGE: KnownLayout = KnownLayout {

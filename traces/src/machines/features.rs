@@ -9,7 +9,7 @@ use cell::{Constraint, Machine, Predicate, Strength};
 const PREFIX: &str = "feature/";
 
 /// Most expressions of a table, most bytes of each, and most parentheses within each other. Our limits.
-pub(super) const COUNT_MAX: usize = 1000;
+pub(crate) const COUNT_MAX: usize = 1000;
 const LENGTH_MAX: usize = 4096;
 const DEPTH_MAX: usize = 32;
 
@@ -20,18 +20,18 @@ pub(crate) fn add(machine: &mut Machine, feature: &str) {
     }
 }
 
-pub(super) fn has_any(machine: &Machine) -> bool {
+pub(crate) fn has_any(machine: &Machine) -> bool {
     machine.attributes.keys().any(|it| it.starts_with(PREFIX))
 }
 
 /// Gives a machine the features of another.
-pub(super) fn copy(from: &Machine, to: &mut Machine) {
+pub(crate) fn copy(from: &Machine, to: &mut Machine) {
     from.attributes.keys().filter_map(|it| it.strip_prefix(PREFIX)).for_each(|it| add(to, it));
 }
 
 /// Marks the machines that meet an expression, and returns the constraint for them; `None` if it has counts of nodes, or is
 /// none. `[a|b]` is taken as `a|b`, although Slurm gives all nodes of the job the same one.
-pub(super) fn mark(machines: &mut [Machine], expression: &str) -> Option<Constraint> {
+pub(crate) fn mark(machines: &mut [Machine], expression: &str) -> Option<Constraint> {
     (expression.len() <= LENGTH_MAX).then_some(())?;
     for machine in machines {
         let has = |name: &str| machine.attributes.contains_key(&format!("{PREFIX}{name}"));

@@ -6,20 +6,17 @@ mod table;
 use std::ops::Range;
 
 use cell::{Attributes, Cell, Machine, MachineId};
-use traces_model::catalogue::{price_of, set_machines};
+use traces_kube::offered::{OfferedNode, Offering};
+use traces_model::catalogue::{Listed, price_of, set_machines};
 use traces_model::doctor::{Doctor, Examiner};
 use traces_model::error::TraceError;
 use traces_model::history::{History, What};
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::TableOptions;
 
-pub use traces_model::catalogue::Listed;
-
-use traces_kube::offered::{OfferedNode, Offering};
-
-use crate::jobs::gigabytes::{self, Request};
-use crate::jobs::machines;
-use crate::jobs::offer::add_spare;
+use crate::machines;
+use crate::machines::gigabytes::{self, Request};
+use crate::machines::offer::add_spare;
 use crate::reading::MachineForm;
 
 /// The greatest count of a type in a replay, unless its row has one. Each possible machine costs the scheduler time.

@@ -10,14 +10,14 @@ const PREFIX: &str = "gpu-type/";
 const REQUEST_PREFIX: &str = "serves-gpu-type/";
 
 /// In a request, this stands for the machines without GPUs.
-pub(super) const NO_GPUS: &str = "no-gpus";
+pub(crate) const NO_GPUS: &str = "no-gpus";
 
 pub(crate) fn add(machine: &mut Machine, name: &str) {
     machine.attributes.entry(format!("{PREFIX}{name}")).or_insert_with(|| "true".to_owned());
 }
 
 /// Gives a machine the types of a node, and their numbers unless it states its own.
-pub(super) fn copy(node: &Machine, machine: &mut Machine) {
+pub(crate) fn copy(node: &Machine, machine: &mut Machine) {
     for (key, count) in node.attributes.iter().filter(|(key, _)| key.starts_with(PREFIX)) {
         if machine.attributes.get(key).is_none_or(|own| own == "true") {
             machine.attributes.insert(key.clone(), count.clone());
@@ -25,12 +25,12 @@ pub(super) fn copy(node: &Machine, machine: &mut Machine) {
     }
 }
 
-pub(super) fn keep_only(machine: &mut Machine, name: &str) {
+pub(crate) fn keep_only(machine: &mut Machine, name: &str) {
     machine.attributes.retain(|key, _| key.strip_prefix(PREFIX).is_none_or(|own| own == name));
 }
 
 /// Iterates over the types whose number of GPUs is stated.
-pub(super) fn counts(machine: &Machine) -> impl Iterator<Item = (&str, u32)> {
+pub(crate) fn counts(machine: &Machine) -> impl Iterator<Item = (&str, u32)> {
     machine
         .attributes
         .iter()
@@ -46,7 +46,7 @@ pub(crate) fn of(machine: &Machine) -> impl Iterator<Item = &str> {
 /// GPUs.
 pub(crate) fn add_gres(machine: &mut Machine, gres: &str) -> u64 {
     let mut total = 0;
-    for item in crate::gres::gpus(gres).filter(|item| item.count() > 0) {
+    for item in crate::machines::gres::gpus(gres).filter(|item| item.count() > 0) {
         if let Some(name) = item.gpu_type {
             let stated = machine.attributes.entry(format!("{PREFIX}{name}")).or_default();
             *stated = item.count().saturating_add(stated.parse().unwrap_or(0)).to_string();
@@ -57,7 +57,7 @@ pub(crate) fn add_gres(machine: &mut Machine, gres: &str) -> u64 {
 }
 
 /// Whether every machine with GPUs states their type, and there is such a machine.
-pub(super) fn are_all_known<'a>(machines: impl Iterator<Item = &'a Machine>) -> bool {
+pub(crate) fn are_all_known<'a>(machines: impl Iterator<Item = &'a Machine>) -> bool {
     let mut with_gpus = machines.filter(|machine| machine.capacity.gpu_count > 0).peekable();
     with_gpus.peek().is_some() && with_gpus.all(|machine| of(machine).next().is_some())
 }
@@ -70,14 +70,14 @@ fn is_part_of(wanted: &str, name: &str) -> bool {
 }
 
 /// Whether a type can be meant by a request such as `a100|h100`.
-pub(super) fn may_serve(name: &str, request: &str) -> bool {
+pub(crate) fn may_serve(name: &str, request: &str) -> bool {
     items(request).any(|wanted| plain(name) == plain(wanted) || is_part_of(wanted, name))
 }
 
 /// Marks the machines that have the requested type, or one of the types in `a100|h100`, and returns the constraint for them.
 /// A machine that states no GPU type is judged by its own type. Only if no machine has exactly the name does `v100` also
 /// mean `Tesla V100`.
-pub(super) fn mark(machines: &mut [Machine], request: &str) -> Constraint {
+pub(crate) fn mark(machines: &mut [Machine], request: &str) -> Constraint {
     let attribute = format!("{REQUEST_PREFIX}{request}");
     let has = |machine: &Machine, fits: &dyn Fn(&str) -> bool| match of(machine).next() {
         _ if machine.capacity.gpu_count == 0 => false,

@@ -11,8 +11,8 @@ use traces_tables::mapped::mapping::Mapping;
 use traces_tables::records::{Converted, ConvertedRow, Records};
 use traces_tables::rows::Rows;
 
-use crate::gres;
-use crate::jobs::machine_table::{CPU, GRES, NAME, PARTITION, RAM};
+use crate::machines::gres;
+use crate::machines::machine_table::{CPU, GRES, NAME, PARTITION, RAM};
 
 pub(crate) const ADVICE: &str = "run `sinfo --Node --format='%N|%R|%c|%m|%G|%f'`";
 

@@ -8,8 +8,7 @@ use traces_model::error::TraceError;
 use traces_model::place::Place;
 
 use super::Pairs;
-use crate::jobs::machines::{COUNT_MAX, gpus_of_a_node, join_partition};
-use crate::jobs::{features, gpu_types};
+use crate::machines::{COUNT_MAX, features, gpu_types, gpus_of_a_node, join_partition};
 
 const READ_OF_A_NODE: &str = "cpus procs boards sockets socketsperboard corespersocket threadspercore realmemory gres feature features";
 

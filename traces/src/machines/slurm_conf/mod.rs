@@ -22,7 +22,7 @@ use traces_tables::rows::{FIELD_BYTES_MAX, too_long};
 
 use self::nodes::Nodes;
 use crate::format::Reader;
-use crate::jobs::{Preset, machine_table};
+use crate::machines::machine_table;
 
 const MINUTE_MS: u64 = 60_000;
 const YEAR_MS: u64 = 365 * 1440 * MINUTE_MS;
@@ -75,8 +75,12 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
     let path = input::path(name);
     let file = reader.read(&path)?;
     if listings::is_listing(&file) {
-        reader.slurm_nodes =
-            machine_table::read_rows(&file, &[], &Preset::PLAIN, &mut reader.examiner)?;
+        reader.slurm_nodes = machine_table::read_rows(
+            &file,
+            &[],
+            &machine_table::Defaults::default(),
+            &mut reader.examiner,
+        )?;
         reader
             .examiner
             .tell(name, "it lists only nodes, so Slurm's default settings apply".to_owned());

@@ -12,8 +12,8 @@ use traces_tables::mapped::{Conflict, Opening, Schema, TableOptions};
 use traces_tables::records::Records;
 
 use super::{Listed, TYPE_COUNT_MAX, price_lists};
-use crate::jobs::machine_table::{self, CPU, GPU, GRES, IDLE, NAME, PEAK, TYPE};
-use crate::jobs::machines;
+use crate::machines;
+use crate::machines::machine_table::{self, CPU, GPU, GRES, IDLE, NAME, PEAK, TYPE};
 
 const SCHEMA: Schema = Schema {
     prefix: "catalogue.",

@@ -65,38 +65,38 @@ pub(crate) const FIELDS: &[Field] = &[
 // A column `gpu_type` may as well say what the job was given.
 Field::new("gpu-type", Kind::Text, "").suggested_by("gputype gpumodel gpuspec"),
 ];
-pub(super) const ID: usize = 0;
-pub(super) const SUBMIT: usize = 1;
-pub(super) const DURATION: usize = 2;
-pub(super) const START: usize = 3;
-pub(super) const END: usize = 4;
-pub(super) const CPU: usize = 5;
-pub(super) const RAM: usize = 6;
-pub(super) const GPU: usize = 7;
-pub(super) const DISK: usize = 8;
-pub(super) const TASKS: usize = 9;
-pub(super) const NODES: usize = 10;
-pub(super) const GANG: usize = 11;
-pub(super) const USER: usize = 12;
-pub(super) const PRIORITY: usize = 13;
-pub(super) const REQUESTED: usize = 14;
-pub(super) const PARTITION: usize = 15;
-pub(super) const AFTER: usize = 16;
-pub(super) const STATE: usize = 17;
-pub(super) const SERVICE: usize = 18;
-pub(super) const PER_MACHINE: usize = 19;
-pub(super) const ELIGIBLE: usize = 20;
-pub(super) const HOSTS: usize = 21;
-pub(super) const ACCOUNT: usize = 22;
-pub(super) const FEATURES: usize = 23;
-pub(super) const KIND: usize = 24;
-pub(super) const STEPS: usize = 25;
-pub(super) const MIN_TASKS: usize = 26;
-pub(super) const MAX_TASKS: usize = 27;
-pub(super) const GPU_TYPE: usize = 28;
+pub(crate) const ID: usize = 0;
+pub(crate) const SUBMIT: usize = 1;
+pub(crate) const DURATION: usize = 2;
+pub(crate) const START: usize = 3;
+pub(crate) const END: usize = 4;
+pub(crate) const CPU: usize = 5;
+pub(crate) const RAM: usize = 6;
+pub(crate) const GPU: usize = 7;
+pub(crate) const DISK: usize = 8;
+pub(crate) const TASKS: usize = 9;
+pub(crate) const NODES: usize = 10;
+pub(crate) const GANG: usize = 11;
+pub(crate) const USER: usize = 12;
+pub(crate) const PRIORITY: usize = 13;
+pub(crate) const REQUESTED: usize = 14;
+pub(crate) const PARTITION: usize = 15;
+pub(crate) const AFTER: usize = 16;
+pub(crate) const STATE: usize = 17;
+pub(crate) const SERVICE: usize = 18;
+pub(crate) const PER_MACHINE: usize = 19;
+pub(crate) const ELIGIBLE: usize = 20;
+pub(crate) const HOSTS: usize = 21;
+pub(crate) const ACCOUNT: usize = 22;
+pub(crate) const FEATURES: usize = 23;
+pub(crate) const KIND: usize = 24;
+pub(crate) const STEPS: usize = 25;
+pub(crate) const MIN_TASKS: usize = 26;
+pub(crate) const MAX_TASKS: usize = 27;
+pub(crate) const GPU_TYPE: usize = 28;
 
 /// Fields that have a default, each with what is said about the rows that leave it empty.
-pub(super) const DEFAULTS: [(usize, &str); 6] = [
+pub(crate) const DEFAULTS: [(usize, &str); 6] = [
     (RAM, "jobs with an empty field of memory, taken to ask for none"),
     (GPU, "jobs with an empty field of GPUs, taken to ask for none"),
     (DISK, "jobs with an empty field of disk, taken to ask for none"),

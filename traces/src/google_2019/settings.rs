@@ -1,0 +1,49 @@
+//! The file beside the tables of an export that says how its cell or its replay scheduled.
+
+use cell::queue::SlurmSettings;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use traces_model::error::TraceError;
+use traces_tables::input::InputFile;
+
+use crate::source::Source;
+
+const VERSION: u32 = 1;
+
+/// The content of `settings.json`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ExportSettings {
+    version: u32,
+    /// Options of a replay, by the names that Python has for them.
+    pub options: Map<String, Value>,
+    /// What the options cannot say. Each reading warns of it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) slurm: Option<SlurmSettings>,
+}
+
+impl ExportSettings {
+    /// The name of the file.
+    pub const FILE: &str = "settings.json";
+
+    /// Makes settings of these options.
+    #[must_use]
+    pub const fn new(options: Map<String, Value>) -> Self {
+        Self { version: VERSION, options, caveats: Vec::new(), slurm: None }
+    }
+
+    pub(crate) fn parse(file: &InputFile, source: &Source<'_>) -> Result<Self, TraceError> {
+        let wrong = |problem: String| source.error(format!("{}: {problem}", Self::FILE));
+        let text = file.whole_text()?;
+        let version =
+            serde_json::from_str::<Value>(&text).ok().and_then(|it| it["version"].as_u64());
+        if let Some(version) = version.filter(|&it| it != u64::from(VERSION)) {
+            return Err(wrong(format!(
+                "it has version {version}, and this program reads {VERSION}"
+            )));
+        }
+        serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))
+    }
+}

@@ -1,0 +1,179 @@
+//! Reads a trace as a cell at one moment.
+
+use std::path::Path;
+
+use cell::{JobId, JobKind};
+use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::error::TraceError;
+use traces_model::history::{History, HistoryOptions};
+use traces_tables::input::{InputFile, InputHash};
+
+use crate::cache::{Cache, ParsedCell};
+use crate::format::Reader;
+use crate::over_time::{ONLY_TABLES, check_within, hours, whole_history};
+use crate::recognise::{recognise, tell_format};
+use crate::source::Source;
+use crate::trace::{Trace, Workload, finish};
+use crate::{cell_folder, formats, manifests, part, reading, scaled};
+
+const ONLY_REPLAYED: &str =
+    "a recording can only be replayed; to pack a cluster, give its dump to --manifests";
+
+/// Reads the trace that `source` names: a bundled one, or `FORMAT:PATH` ([`FORMATS`](crate::FORMATS)).
+///
+/// # Errors
+/// If the source names no format, a file cannot be read, a row or an entry is wrong (in strict
+/// reading only), or the trace has no machine or no job. The message is one line.
+pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
+    let recognised = recognise(source)?;
+    let mut trace = load_named(&recognised, options)?;
+    tell_format(&mut trace.doctor, source, &recognised);
+    Ok(trace)
+}
+
+/// Returns the machines of a history at a time, with the tasks that run then if nobody waits. `at` is a time, or `peak`
+/// for that of the highest demand for the scarcest resource.
+///
+/// # Errors
+/// If `at` is no time, or nothing runs then.
+pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
+    let (source, sha256) = (history.source.clone(), history.sha256.clone());
+    let wrong = |problem| TraceError::BadSource { given: source.clone(), problem };
+    if history.cell.kube.is_some() {
+        return Err(wrong(ONLY_REPLAYED.to_owned()));
+    }
+    if history.generator.is_some() {
+        return Err(wrong(ONLY_TABLES.to_owned()));
+    }
+    if history.has_steps() {
+        return Err(wrong(
+            "its work is in steps, so only a replay with --speeds knows what runs at a time"
+                .to_owned(),
+        ));
+    }
+    let time_us = if at == "peak" {
+        Ok(history.peak_us())
+    } else {
+        reading::time_us("--at", at, history.begin_us)
+    };
+    let time_us = time_us.map_err(wrong)?;
+    check_within("--at", time_us, &history).map_err(wrong)?;
+    let mut examiner = Examiner::of(history.doctor.clone());
+    examiner.tell("--at", format!("the tasks that run at {} if nobody waits", hours(time_us)));
+    let is_misjudged = |(index, job): (usize, &cell::Job)| {
+        let is_service = history.is_service(cell::JobId::from_index(index));
+        job.tasks.len() > 1 && !job.tied_to_machines && job.priority.band().is_prod() != is_service
+    };
+    if history.cell.jobs.iter().enumerate().any(is_misjudged) {
+        let note = "a packing takes the production jobs for its services, whatever `service` and `gang` say";
+        examiner.tell("--at", note.to_owned());
+    }
+    let cell = history.moment(time_us);
+    if cell.jobs.is_empty() || cell.machines.is_empty() {
+        return Err(wrong(format!("nothing runs at {}; try --at peak", hours(time_us))));
+    }
+    Ok(Trace { source, cell, workload: Workload::All, doctor: examiner.finish(), sha256 })
+}
+
+/// Adds the jobs of a file in the schema of `cell:DIR` to the trace's cell, all of them pending,
+/// and returns their ids too.
+///
+/// # Errors
+/// If the file cannot be read or has another schema, a job's name is taken, a task is already
+/// placed, or the cell is a Kubernetes cluster. The message is one line.
+pub fn with_arrivals(trace: Trace, path: &Path) -> Result<(Trace, Vec<JobId>), TraceError> {
+    if trace.cell.kube.is_some() {
+        let problem = "jobs cannot be added to a Kubernetes cluster".to_owned();
+        return Err(TraceError::BadSource { given: trace.source, problem });
+    }
+    let path = path.to_str().map_or_else(|| path.to_owned(), traces_tables::input::path);
+    let (cell, jobs) = cell_folder::arrive(trace.cell, &path)?;
+    Ok((Trace { cell, ..trace }, jobs))
+}
+
+/// Reads a Kubernetes cluster from one file of manifests in memory. Messages name the file by
+/// `label`.
+///
+/// # Errors
+/// The same as those of [`load`].
+pub fn load_manifest(label: &str, bytes: &[u8], options: ReadOptions) -> Result<Trace, TraceError> {
+    let mut examiner = Examiner::new(options);
+    let mut hash = InputHash::default();
+    let file = InputFile::of(label, bytes);
+    let cell = manifests::read_file(&file, &mut examiner, &mut hash)?;
+    finish(&file.label, cell, Workload::All, examiner, hash)
+}
+
+fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
+    if let Some(scaled) = source.strip_prefix("scaled:") {
+        return load_scaled(source, scaled, options);
+    }
+    if let Some(part) = part::Wish::read(source) {
+        return load_part(source, part?, options);
+    }
+    let named = Source::new(source);
+    let format = formats::of(&named)?;
+    if format.name == manifests::recording::FORMAT.name {
+        return Err(named.error(ONLY_REPLAYED));
+    }
+    if named.reading.from.is_some() || named.reading.length.is_some() {
+        return Err(
+            named.error("--from and --for are for replays; --at chooses the moment to pack")
+        );
+    }
+    if named.reading.catalogue.is_some() {
+        return Err(named.error("--catalogue is an option of replays and of `optimizer compact`"));
+    }
+    // `optimizer compact` reads its catalogue itself.
+    if let Some(part) = named.side_columns.iter().find(|part| !part.starts_with("catalogue.")) {
+        return Err(named.error(format!("--columns {part}: only a replay reads that table")));
+    }
+    if let Some(at) = &named.reading.at {
+        return moment(whole_history(&named, options, HistoryOptions::default())?, at);
+    }
+    let Some(snapshot) = format.snapshot else {
+        return Err(named.error(
+            "its jobs come one after another and never were in the cell at once: use \
+             `fauxmaster replay`, or choose a moment with --at TIME or --at peak",
+        ));
+    };
+    let parse = || {
+        let mut reader = Reader::new(&named, options, HistoryOptions::default());
+        let (cell, workload) = snapshot(&mut reader)?;
+        finish(source, cell, workload, reader.examiner, reader.hash).map(ParsedCell)
+    };
+    let ParsedCell(trace) = Cache::of(&named, options)?.get_or_fill("cell", parse)?;
+    Ok(Trace { source: source.to_owned(), ..trace })
+}
+
+/// Reads a scaled trace; `text` is the part `N:TRACE` of `source`.
+fn load_scaled(source: &str, text: &str, options: ReadOptions) -> Result<Trace, TraceError> {
+    let bad_source = |problem: String| TraceError::BadSource { given: source.to_owned(), problem };
+    let (copies, of) = text.split_once(':').ok_or_else(|| {
+        bad_source("write `scaled:N:TRACE`, such as `scaled:8:google-2011-t0`".into())
+    })?;
+    let copies = copies.parse().ok().filter(|copies| (1..=scaled::COPIES_MAX).contains(copies));
+    let copies =
+        copies.ok_or_else(|| bad_source(format!("N is not in 1..={}", scaled::COPIES_MAX)))?;
+    let trace = load(of, options)?;
+    if trace.cell.kube.is_some() {
+        return Err(bad_source("a Kubernetes cluster cannot be copied".into()));
+    }
+    Ok(Trace { source: source.to_owned(), ..scaled::scale(trace, copies) })
+}
+
+/// Reads a part of a trace.
+fn load_part(
+    source: &str,
+    part: part::Wish<'_>,
+    options: ReadOptions,
+) -> Result<Trace, TraceError> {
+    let trace = load(part.of, options)?;
+    part.check(source, &trace.cell.machines)?;
+    if trace.cell.kube.is_some() || trace.cell.jobs.iter().any(|job| job.kind == JobKind::AllocSet)
+    {
+        let problem = "a Kubernetes cluster or a cell with alloc sets cannot be divided";
+        return Err(Source::new(source).error(problem));
+    }
+    Ok(Trace { source: source.to_owned(), ..part::draw(trace, part.machine_count, part.seed) })
+}

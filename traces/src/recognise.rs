@@ -1,0 +1,141 @@
+//! Finds the format of a path from its content.
+
+use std::path::{Path, PathBuf};
+
+use traces_model::doctor::{Doctor, Examiner, ReadOptions};
+use traces_model::error::TraceError;
+use traces_tables::input::{self, InputFile, listed};
+use traces_tables::mapped::{Opening, is_known};
+use traces_tables::records::Records;
+use traces_tables::rows::Layout;
+
+use crate::cache::Cache;
+use crate::format::{Format, Probe};
+use crate::formats::{self, ALL};
+use crate::job_fields::{FIELDS, SCHEMA};
+use crate::jobs::read::table_files;
+use crate::source::Source;
+
+/// Returns a source with its format named. A path without one is recognised by its content.
+///
+/// # Errors
+/// If the path exists, and its content fits no format or several.
+pub fn recognise(source: &str) -> Result<String, TraceError> {
+    let named = Source::new(source);
+    if let Some(part) = crate::part::Wish::read(source).and_then(Result::ok) {
+        return Ok(format!("{}{}", &source[..source.len() - part.of.len()], recognise(part.of)?));
+    }
+    let is_stream = |path: &Path| path.exists() && !path.is_file() && !path.is_dir();
+    if named.name == "-" || is_stream(Path::new(named.name)) {
+        return Err(named.error(format!(
+            "a stream can be read only once: name its format, as in `jobs:{}`",
+            named.name
+        )));
+    }
+    let whole = vec![input::path(named.name)];
+    let paths =
+        if whole[0].exists() { whole } else { named.name.split(',').map(input::path).collect() };
+    if ALL.iter().any(|it| it.name == named.format) || !paths.iter().all(|path| path.exists()) {
+        return Ok(source.to_owned());
+    }
+    // A look at the beginning of a file unpacks all of it.
+    let probe = match paths.last().filter(|it| it.is_file()).cloned().and_then(Cache::of_file) {
+        Some(cache) => cache.get_or_fill(&format!("probe {}", paths.len()), || look_at(&paths))?,
+        None => look_at(&paths)?,
+    };
+    let mut found: Vec<&Format> = ALL.iter().filter(|it| (it.recognises)(&probe)).collect();
+    // Any other folder may be one table in several files.
+    if let Some(folder) = paths.last().filter(|it| found.is_empty() && it.is_dir())
+        && let Some(first) =
+            table_files(folder, &mut Examiner::new(ReadOptions::default()))?.first()
+        && let Ok(probe) = look_at(std::slice::from_ref(first))
+    {
+        let takes_folders = |it: &&Format| it.is_job_table && it.syntax.contains(",]");
+        found = ALL.iter().filter(|it| takes_folders(it) && (it.recognises)(&probe)).collect();
+    }
+    // Each named table is a table of jobs too.
+    if found.len() > 1 {
+        found.retain(|it| it.name != "jobs");
+    }
+    let names = |formats: &[&Format]| {
+        formats.iter().map(|it| format!("`{}`", it.syntax)).collect::<Vec<_>>().join(", ")
+    };
+    match found[..] {
+        [format] => Ok(format!("{}:{source}", format.name)),
+        [] if let Some(what) = crate::other_traces::batch_log(&probe.start) => {
+            Err(named.error(what))
+        }
+        [] => {
+            let kind = if paths[0].is_dir() { ["DIR", "PATH"] } else { ["JOBS", "FILE"] };
+            let is_candidate = |it: &&Format| kind.iter().any(|kind| it.syntax.contains(kind));
+            let names = names(&ALL.iter().filter(is_candidate).collect::<Vec<_>>());
+            Err(named.error(format!("its format is not recognised; name one of {names}")))
+        }
+        [..] => Err(named.error(format!("its format may be any of {}; name one", names(&found)))),
+    }
+}
+
+/// Whether a file has the content of a trace of any format, which need not be complete or free of errors.
+///
+/// Looking at the file does not make it an input, so call this function before the inputs are read.
+#[must_use]
+pub fn looks_like_trace(path: &Path) -> bool {
+    let probe = look_at(&[path.to_owned()]);
+    user_files::forget_input(path);
+    probe.is_ok_and(|probe| {
+        ALL.iter().any(|format| (format.recognises)(&probe))
+            || crate::other_traces::batch_log(&probe.start).is_some()
+    })
+}
+
+/// Says which format a trace was read as, if that was recognised by its content or decides what columns mean.
+pub(crate) fn tell_format(doctor: &mut Doctor, given: &str, recognised: &str) {
+    let named = Source::new(recognised);
+    if let (Ok(format), Some(path)) = (formats::of(&named), named.path)
+        && (given != recognised || format.is_job_table)
+        // A generated workload has no file that could have been read in another way.
+        && format.name != crate::generated::FORMAT.name
+    {
+        let mut examiner = Examiner::of(std::mem::take(doctor));
+        examiner.tell_once(path, format!("read in the format `{}`", format.name));
+        *doctor = examiner.finish();
+    }
+}
+
+/// The most bytes of a text that recognition looks at.
+const START_LENGTH: usize = 1 << 16;
+
+/// Looks at the last of the paths that a user named.
+fn look_at(paths: &[PathBuf]) -> Result<Probe, TraceError> {
+    let mut probe = Probe { path_count: paths.len(), ..Probe::default() };
+    let Some(path) = paths.last() else { return Ok(probe) };
+    let start = |file: &InputFile| {
+        let text = file.text().map(|it| it.bytes).unwrap_or_default();
+        String::from_utf8_lossy(&text[..text.len().min(START_LENGTH)]).into_owned()
+    };
+    if path.is_dir() {
+        let entries = listed(path)?;
+        probe.entries = entries.iter().map(|(name, _)| name.to_lowercase()).collect();
+        let is_document =
+            |name: &str| [".yaml", ".yml", ".json"].iter().any(|it| name.ends_with(it));
+        for (_, path) in entries.iter().filter(|(name, _)| is_document(name)).take(5) {
+            probe.start += &InputFile::read(path).map(|it| start(&it)).unwrap_or_default();
+        }
+        return Ok(probe);
+    }
+    let file = InputFile::read(path)?;
+    if file.parquet()?.is_none() {
+        // An archive or a workbook gets its own advice.
+        file.text()?;
+    }
+    probe.start = start(&file);
+    let layout = Layout { is_known: &|name| is_known(FIELDS, &[], name), without_header: &[] };
+    let records = match file.is_workbook() {
+        true => Opening::new(&SCHEMA, &[]).open(&file).map(|table| table.records),
+        false => Records::open(&file, &layout),
+    };
+    if let Ok(records) = records {
+        probe.columns = records.rows.names().to_vec();
+    }
+    Ok(probe)
+}

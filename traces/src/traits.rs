@@ -1,0 +1,74 @@
+//! What the name of a trace says about it, without reading its rows.
+
+use crate::format::Format;
+use crate::google_2011::workload_file;
+use crate::reading::Reading;
+use crate::recognise::recognise;
+use crate::source::Source;
+use crate::{formats, manifests, part};
+
+/// What the defaults of a replay depend on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Traits {
+    /// Whether the workload is that of Google's tables of 2011.
+    pub is_google_2011: bool,
+    /// Whether it is a list of jobs that begins with an empty cell.
+    pub is_job_table: bool,
+    /// Whether it is such a list or an SWF log, which may have [recorded starts](crate::history::BatchLog).
+    pub is_job_log: bool,
+    /// Whether its history has the decisions of its own scheduler.
+    pub has_decisions: bool,
+    /// Whether it is the events of a replay, with the workload beside them.
+    pub has_workload_file: bool,
+    /// Whether it is the recording of a Kubernetes cluster. This is unstable.
+    #[doc(hidden)]
+    pub is_kube_recording: bool,
+}
+
+/// Returns the traits of a source, or of the trace that it is a part of. One that cannot be read has none.
+#[must_use]
+pub fn traits(source: &str) -> Traits {
+    let source = &*recognise(source).unwrap_or_default();
+    if let Some(part) = part::Wish::read(source) {
+        return part.map_or(Traits::default(), |part| traits(part.of));
+    }
+    let named = Source::new(source);
+    if let Ok(Some(header)) = workload_file::Header::of_source(&named) {
+        let workload_file::Header { is_google_2011, is_job_table, .. } = header;
+        return Traits {
+            is_google_2011,
+            is_job_table,
+            is_job_log: is_job_table,
+            has_decisions: false,
+            has_workload_file: true,
+            is_kube_recording: false,
+        };
+    }
+    let is_google_2011 = matches!(named.format, "google-2011" | "google-2011-4h");
+    let is_kube_recording = named.format == manifests::recording::FORMAT.name;
+    let is_google = is_google_2011 || named.format == "google-2019";
+    Traits {
+        is_google_2011,
+        is_job_table: formats::of(&named).is_ok_and(|it| it.is_job_table),
+        is_job_log: formats::of(&named).is_ok_and(Format::is_log),
+        has_decisions: (is_kube_recording || is_google && named.reading.catalogue.is_none())
+            && named.reading.from.is_none(),
+        has_workload_file: false,
+        is_kube_recording,
+    }
+}
+
+/// Returns whether a trace says where its tasks ran, so that [`follow`](crate::follow) can read it.
+#[must_use]
+pub fn has_rows(source: &str) -> bool {
+    let Source { format, reading, .. } = Source::new(source);
+    matches!(format, "google-2011" | "google-2011-4h")
+        && Reading { tables: false, ..reading } == Reading::default()
+}
+
+/// Returns whether a source is made of Google's tables of 2011, or of a part of them.
+#[must_use]
+pub fn is_google_2011(source: &str) -> bool {
+    traits(source).is_google_2011
+}
