@@ -16,9 +16,10 @@ use crate::plan::Ratio;
 use crate::plot::Figure;
 use crate::program::{ReportArgs, run_replays};
 use crate::replay::design::ReplayDesign;
-use crate::replay::page::page_of;
+use crate::replay::page::content;
 use crate::replay::results::ReplayResults;
 use crate::replay::{ReplayError, ReplayPlan};
+use crate::report::Provenance;
 
 /// Flags that decide the results. `verify` reads them back from the manifest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
@@ -171,7 +172,7 @@ pub fn page(
     folder: &str,
 ) -> String {
     let design = ReplaySettings::from(manifest.flags.clone()).into();
-    page_of(results, figures, &design, manifest, folder)
+    content(results, &design).html(figures, &Provenance::of(manifest, folder))
 }
 
 pub fn replay(flags: ReplayFlags, report: &ReportArgs) -> anyhow::Result<()> {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use cell::{JobId, MachineId, TaskId};
+use minijinja::value::Serde;
 use replay::metrics::Packing;
 use replay::{SampledCell, Watch};
 use scheduler::{Policy, Snapshot, why};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use traces::history::History;
 
-use crate::page::{STYLE, colour_variables, render};
+use crate::report::template;
 
 /// The maximum number of rows in a sample's table, which keeps the page small.
 const ROW_COUNT_MAX: usize = 100;
@@ -256,13 +257,18 @@ pub(crate) fn page(runs: &[String], mut context: Value) -> String {
     let data = runs.join(",").replace('<', "\\u003c");
     let style =
         concat!(include_str!("../templates/map.css"), include_str!("../templates/explore.css"));
-    context["style"] = format!("{}\n{STYLE}{style}", colour_variables()).into();
+    context["style"] = (template::style() + style).into();
     context["script"] =
         concat!(include_str!("../templates/map.js"), include_str!("../templates/explore.js"))
             .into();
     // The same on every run, and yet no name in the data can hold it.
     context["nonce"] = Sha256::digest(&data).iter().map(u8::to_string).collect::<String>().into();
     context["data"] = data.into();
-    render("explore.html", include_str!("../templates/explore.html"), &context)
+    template::environment()
+        .render_named_str(
+            "explore.html",
+            include_str!("../templates/explore.html"),
+            Serde(&context),
+        )
         .expect("the template fits its context")
 }

@@ -1,10 +1,7 @@
-//! The page of a comparison: one self-contained HTML file with the answer, the figures, the tables
-//! and the method.
+//! The page of a comparison: the answer, the figures, the tables and the method.
 //!
-//! In: results, figures, timings, and the manifest so far. Out: HTML that opens from disk; style
-//! and figures are part of it, and it loads nothing. The words are in `templates/page.html`, the
-//! look is in `templates/page.css`. This module only prepares what the template cannot work out
-//! itself.
+//! The words are in `templates/compare.html`. This module only prepares what the template cannot
+//! work out itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -12,9 +9,6 @@ use std::fmt::Write as _;
 use cell::Band;
 use fauxmaster::internal::find_policy;
 use fauxmaster::stats::Verdict;
-use minijinja::syntax::SyntaxConfig;
-use minijinja::value::Serde;
-use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value};
 use scheduler::UsageRatio;
 use serde::Serialize;
 
@@ -26,13 +20,14 @@ use crate::manifest::Manifest;
 use crate::number;
 use crate::plan::{CompareFlags, TRIALS_OF_THE_PAPER, TableKind};
 use crate::plot::{Figure, FigureKind, Palette, row_name};
+use crate::report::template::class;
+use crate::report::{Page, Provenance, ShownPolicy};
 use crate::results::{Pair, Results, RowResult, Table};
 use crate::run::Run;
-use crate::svg::{Colour, POLICY_COLOUR_COUNT};
+use crate::shell::quoted;
 use crate::trace_facts::short_source;
 
-const TEMPLATE: &str = include_str!("../templates/page.html");
-pub(crate) const STYLE: &str = include_str!("../templates/page.css");
+const TEMPLATE: &str = include_str!("../templates/compare.html");
 
 /// Maximum number of differences from the real scheduler to list for each folder; `results.json`
 /// has all.
@@ -49,93 +44,65 @@ pub fn page(
     folder: &str,
     gpu: Option<&GpuReport>,
 ) -> String {
+    content(run, results, gpu).html(figures, &Provenance::of(manifest, folder))
+}
+
+/// Returns what the page shows of a comparison, and of the GPU report `gpu`.
+pub(crate) fn content(run: &Run, results: &Results, gpu: Option<&GpuReport>) -> Page {
     let palette = Palette::of(results);
     let tables: Vec<TableView<'_>> =
         results.tables.iter().map(|table| TableView::of(table, run, &palette)).collect();
     let flags = &run.plan.flags;
-    let svgs: BTreeMap<&str, &str> =
-        figures.iter().map(|figure| (figure.name.as_str(), figure.svg.as_str())).collect();
     let colours: BTreeMap<&str, String> =
         results.policies().into_iter().map(|name| (name, class(palette.colour(name)))).collect();
-    let about: Vec<(&str, &str)> = results
+    let policies = results
         .policies()
         .into_iter()
-        .filter_map(|name| Some((name, find_policy(name).ok()?.about())))
-        .collect();
+        .filter_map(|name| Some(ShownPolicy::new(name, find_policy(name).ok()?.about(), &palette)));
+    let sweep_columns = results.sweep.iter().map(|point| {
+        vec![
+            format!("CPU {}", number::share(point.usage_ratio_cpu)),
+            format!("RAM {}", number::share(point.usage_ratio_ram)),
+        ]
+    });
     let context = Context {
-        style: format!("{}\n{STYLE}", colour_variables()),
         results,
         answers: results.answers.iter().map(Answer::for_display).collect(),
         tables,
-        figures: svgs,
+        sweep_columns: sweep_columns.collect(),
         sweep_figure: FigureKind::Sweep.file_name(),
         colours,
-        about,
-        manifest,
+        policies: policies.collect(),
+        flags,
         trace_name: short_source(&results.trace.source),
         is_google_2011: results.trace.source.starts_with("google-2011"),
         is_sampled_ratio: flags.usage_ratio.get() == UsageRatio::GOOGLE_2011_SAMPLE,
         trials_of_the_paper: TRIALS_OF_THE_PAPER,
-        command: command(flags, gpu, folder),
-        verify_in_python: verify_in_python(folder),
-        folder: quoted(folder),
         agrees: results.agreement.as_ref().is_none_or(Agreement::is_full),
         shown_differences: SHOWN_DIFFERENCES,
         gpu,
     };
-    render("page.html", TEMPLATE, &context)
-        .expect("the template fits its context, as every test of this module shows")
-}
-
-/// Fills in a template.
-pub(crate) fn render<C: Serialize>(
-    name: &str,
-    template: &str,
-    context: &C,
-) -> Result<String, minijinja::Error> {
-    let syntax = SyntaxConfig::builder()
-        .trim_blocks(true)
-        .lstrip_blocks(true)
-        .keep_trailing_newline(true)
-        .build()?;
-    let mut environment = Environment::new();
-    environment.set_syntax(syntax);
-    environment.set_auto_escape_callback(|_| AutoEscape::Html);
-    environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    environment.add_filter("count", |value: u64| number::count(value));
-    environment.add_filter("counted", |value: usize, noun: &str| number::counted(value, noun));
-    environment.add_filter("decimal", number::decimal);
-    environment.add_filter("signed", number::signed);
-    environment.add_filter("percent", number::percent);
-    environment.add_filter("share", number::share);
-    environment.add_filter("signed_percent", number::signed_percent);
-    environment.render_named_str(name, template, Value::from(Serde(context)))
+    Page::new(TEMPLATE, &context).written_by(command(flags, gpu))
 }
 
 /// Values for the template.
 #[derive(Debug, Serialize)]
 struct Context<'a> {
-    style: String,
     results: &'a Results,
     answers: Vec<Answer>,
     tables: Vec<TableView<'a>>,
-    /// SVG of each figure, by the name of its file.
-    figures: BTreeMap<&'a str, &'a str>,
+    /// The lines of the title of each usage ratio's column.
+    sweep_columns: Vec<Vec<String>>,
     sweep_figure: String,
     /// CSS class of each policy's colour.
     colours: BTreeMap<&'a str, String>,
-    /// Names and descriptions of the policies.
-    about: Vec<(&'a str, &'a str)>,
-    manifest: &'a Manifest,
+    policies: Vec<ShownPolicy>,
+    flags: &'a CompareFlags,
     /// Source of the trace, without folders.
     trace_name: String,
     is_google_2011: bool,
     is_sampled_ratio: bool,
     trials_of_the_paper: usize,
-    command: String,
-    /// Command that verifies a report with policies in Python.
-    verify_in_python: String,
-    folder: String,
     /// Whether the Kubernetes model agrees with everything that it was compared with.
     agrees: bool,
     shown_differences: usize,
@@ -156,11 +123,18 @@ struct TableView<'a> {
     all_pairs: Vec<PairView>,
     /// Bands that have tasks, the most important first.
     bands: Vec<&'static str>,
-    /// Resources of the cell: their names in the results, and as people write them.
-    resources: Vec<(&'static str, String)>,
+    resources: Vec<ResourceView>,
     machines_figure: String,
     utilisation_figure: String,
     free_figure: String,
+}
+
+/// Resource of the cell as the page shows it.
+#[derive(Debug, Serialize)]
+struct ResourceView {
+    /// Name of the resource in the results.
+    key: &'static str,
+    title: String,
 }
 
 /// Row as the page shows it.
@@ -172,8 +146,6 @@ struct RowView<'a> {
     colour: String,
     is_best: bool,
     decisions_per_second: f64,
-    pack_seconds: f64,
-    compact_seconds: f64,
 }
 
 /// Pair of rows as the page shows it.
@@ -188,6 +160,7 @@ struct PairView {
     p: String,
     verdict: &'static str,
     has_winner: bool,
+    first_needs_more: bool,
 }
 
 impl<'a> TableView<'a> {
@@ -204,8 +177,6 @@ impl<'a> TableView<'a> {
                 colour: class(palette.colour(&row.policy)),
                 is_best: row.id == table.best,
                 decisions_per_second: measured.pack.decisions_per_second,
-                pack_seconds: measured.pack.seconds,
-                compact_seconds: measured.compact.seconds,
             })
             .collect();
         let view = |pair: &Pair| PairView::of(table, pair, palette);
@@ -256,6 +227,7 @@ impl PairView {
             interval,
             p: number::p_value(pair.p_holm),
             has_winner: pair.verdict.has_winner(),
+            first_needs_more: pair.verdict == Verdict::SecondNeedsFewer,
             verdict,
             colour: colour.unwrap_or_default(),
             first,
@@ -278,32 +250,20 @@ fn bands(table: &Table) -> Vec<&'static str> {
     Band::ALL.iter().rev().map(|band| band.name()).filter(|name| present.contains(name)).collect()
 }
 
-fn resources(table: &Table) -> Vec<(&'static str, String)> {
+fn resources(table: &Table) -> Vec<ResourceView> {
     let present: BTreeSet<&'static str> =
         table.rows.iter().flat_map(|row| row.pack.allocation.keys().copied()).collect();
     present
         .into_iter()
-        .map(|name| (name, if name == "disk" { name.to_owned() } else { name.to_uppercase() }))
+        .map(|key| ResourceView {
+            key,
+            title: if key == "disk" { key.to_owned() } else { key.to_uppercase() },
+        })
         .collect()
 }
 
-/// Returns the CSS class of a policy's colour.
-pub(crate) fn class(colour: Colour) -> String {
-    match colour {
-        Colour::Policy(index) => format!("c{}", index % POLICY_COLOUR_COUNT),
-        Colour::Ground | Colour::Ink | Colour::Muted | Colour::Grid | Colour::Shade => {
-            "c0".to_owned()
-        }
-    }
-}
-
-/// Returns the figures' colours as CSS variables, for light and dark colour schemes. The live page reads the same file.
-pub(crate) fn colour_variables() -> &'static str {
-    include_str!("../templates/colours.css").trim_end()
-}
-
-/// Returns the command that reproduces the report, with every flag that decides its results.
-fn command(flags: &CompareFlags, gpu: Option<&GpuReport>, folder: &str) -> String {
+/// Returns the command that reproduces the report, with every flag that decides its results, and without `--out`.
+fn command(flags: &CompareFlags, gpu: Option<&GpuReport>) -> String {
     let mut command = format!(
         "experiments compare --trace {} --policies {}",
         quoted(&flags.trace),
@@ -332,25 +292,7 @@ fn command(flags: &CompareFlags, gpu: Option<&GpuReport>, folder: &str) -> Strin
     if let Some(report) = gpu {
         let _ = write!(command, " --gpu-report {}", quoted(&report.folder.to_string_lossy()));
     }
-    let _ = write!(command, " --out {}", quoted(folder));
     command
-}
-
-fn verify_in_python(folder: &str) -> String {
-    // JSON's texts are Python's too.
-    let folder = serde_json::Value::from(folder);
-    let program = format!("import fauxmaster; print(fauxmaster.verify({folder}))");
-    format!("python -c {}", quoted(&program))
-}
-
-/// Quotes a word of a shell command if it needs quotes.
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=+@%".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
 
 #[cfg(test)]
@@ -362,6 +304,7 @@ mod tests {
     use crate::agreement::{PluginAgreement, Recording};
     use crate::gpu::report::{GpuReportFigure, GpuReportRow};
     use crate::gpu::results::{Method, Over, Point};
+    use crate::manifest::{OwnPolicies, OwnPolicy};
     use crate::plan::tests::flags;
     use crate::plot::figures;
     use crate::run::example;
@@ -391,29 +334,6 @@ mod tests {
             page(run, &results, &figures(&results), &manifest, "out/demo", Some(&gpu_report()));
         // The template engine escapes slashes, too.
         (results, page.replace("&#x2f;", "/"))
-    }
-
-    #[test]
-    fn the_style_sheet_has_the_colours_of_the_figures() {
-        let mut colours = vec![
-            ("ground".to_owned(), Colour::Ground),
-            ("ink".to_owned(), Colour::Ink),
-            ("muted".to_owned(), Colour::Muted),
-            ("rule".to_owned(), Colour::Grid),
-            ("shade".to_owned(), Colour::Shade),
-        ];
-        colours.extend((0..POLICY_COLOUR_COUNT).map(|i| (format!("c{i}"), Colour::Policy(i))));
-        let (mut light, mut dark, mut classes) = (String::new(), String::new(), String::new());
-        for (name, colour) in &colours {
-            let (on_light, on_dark) = colour.values();
-            let _ = write!(light, "--{name}:{on_light};");
-            let _ = write!(dark, "--{name}:{on_dark};");
-        }
-        for i in 0..POLICY_COLOUR_COUNT {
-            let _ = write!(classes, ".c{i}{{--own:var(--c{i})}}");
-        }
-        let dark = format!("@media (prefers-color-scheme:dark){{:root{{{dark}}}}}");
-        assert_eq!(colour_variables(), format!(":root{{{light}}}\n{dark}\n{classes}"));
     }
 
     #[test]
@@ -498,6 +418,34 @@ mod tests {
     }
 
     #[test]
+    fn a_page_with_a_python_policy_shows_its_source_and_is_verified_in_python() {
+        let policy = OwnPolicy {
+            source: "return a < b".to_owned(),
+            missing: Vec::new(),
+            asked: "task".to_owned(),
+            is_repeatable: false,
+        };
+        let own_policies = Some(OwnPolicies {
+            language: "Python 3.12".to_owned(),
+            packages: BTreeMap::new(),
+            policies: [("mine".to_owned(), policy)].into(),
+        });
+        let manifest = Manifest { own_policies, ..crate::manifest::tests::manifest() };
+        let run = example::run();
+        let results = Results::of(&run);
+        let page = page(&run, &results, &figures(&results), &manifest, "out", None);
+        for part in [
+            "<p>This command repeats the experiment with the stored options and policies",
+            "fauxmaster.verify(&quot;out&quot;)",
+            "<b>mine</b>, in Python 3.12. <strong>Two packings",
+            "<pre>return a &lt; b</pre>",
+        ] {
+            assert!(page.contains(part), "{part}");
+        }
+        assert!(!page.contains("experiments compare") && !page.contains("experiments verify"));
+    }
+
+    #[test]
     fn the_page_loads_nothing() {
         let (_, page) = page_of(&example::run());
         let lower = page.to_lowercase();
@@ -538,11 +486,10 @@ mod tests {
         flags.kube_cases = vec!["a".to_owned(), "b c".to_owned()];
         flags.kube_decisions = vec!["d".to_owned()];
         assert_eq!(
-            command(&flags, None, "it's"),
+            command(&flags, None),
             "experiments compare --trace 'cell:my cell' --policies borg-hybrid,kube-default \
              --systems borg-hybrid --trials 5 --seed 1 --usage-ratio cpu=0.27,ram=0.79 \
-             --pending-allowance 0.002 --sweep --kube-cases a --kube-cases 'b c' --kube-decisions d \
-             --out 'it'\\''s'"
+             --pending-allowance 0.002 --sweep --kube-cases a --kube-cases 'b c' --kube-decisions d"
         );
     }
 }

@@ -20,12 +20,13 @@ use crate::gpu::results::GpuResults;
 use crate::gpu::{GpuFlags, GpuPlan, Inflations};
 use crate::host::utc_now;
 use crate::manifest::{Experiment, Manifest, OutputEntry, OwnPolicies, Seeds, TraceEntry};
-use crate::output::{Output, PAGE};
-use crate::page::page;
+use crate::output::Output;
 use crate::plan::{CompareFlags, Plan};
+use crate::plot::Figure;
 use crate::presets::{Preset, Unfinished};
 use crate::replay::results::{ReplayResults, ReplayTrace};
 use crate::replay::{ReplayPlan, Replays};
+use crate::report::{Page, Provenance};
 use crate::results::Results;
 use crate::run::{Run, Watch};
 use crate::study::Host;
@@ -233,9 +234,8 @@ impl<'a> Comparison<'a> {
         let trace = (&run.trace).into();
         let manifest = Manifest::new(Experiment::Compare, trace, flags, seeds, threads, started);
         let manifest = Manifest { own_policies, ..manifest };
-        let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-            page(run, &results, &figures, manifest, folder, gpu_report)
-        })?;
+        let page = crate::page::content(run, &results, gpu_report);
+        let seconds = write(out, outputs, manifest, began, &page, &figures)?;
         let summary = summary(run, &results, out, seconds);
         Ok(Compared { results, summary })
     }
@@ -272,9 +272,8 @@ pub(super) fn gpu(
             threads,
             started,
         );
-        let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-            gpu::page::page(&results, &figures, manifest, folder, related)
-        })?;
+        let page = gpu::page::content(&results, &run.flags, related);
+        let seconds = write(out, outputs, manifest, began, &page, &figures)?;
         answer(*json, &results, || gpu_summary(&results, out, seconds))
     })
 }
@@ -328,9 +327,8 @@ pub(crate) fn run_replays(
             let trace = TraceEntry::new(source, sha256, doctor);
             let manifest =
                 Manifest::new(Experiment::Replay, trace, plan.design(), seeds, threads, started);
-            let seconds = write(out, outputs, manifest, began, |manifest, folder| {
-                replay::page::page_of(&results, &figures, plan.design(), manifest, folder)
-            })?;
+            let page = replay::page::content(&results, plan.design());
+            let seconds = write(out, outputs, manifest, began, &page, &figures)?;
             let summary = ReplaySummary { results: &results, shared: plan.shared(), out, seconds };
             let printed = match detail {
                 Detail::Brief => summary.brief(lines_left),
@@ -351,12 +349,12 @@ fn write<F: Clone + Serialize + DeserializeOwned>(
     mut outputs: Vec<Output>,
     mut manifest: Manifest<F>,
     began: Instant,
-    page: impl FnOnce(&Manifest<F>, &str) -> String,
+    page: &Page,
+    figures: &[Figure],
 ) -> anyhow::Result<f64> {
     manifest.outputs = outputs.iter().map(OutputEntry::from).collect();
     manifest.wall_seconds = number::rounded(began.elapsed().as_secs_f64(), 3);
-    let bytes = page(&manifest, &out.to_string_lossy()).into_bytes();
-    let page = Output { name: PAGE.to_owned(), bytes, deterministic: false };
+    let page = page.output(figures, &Provenance::of(&manifest, &out.to_string_lossy()));
     manifest.outputs.push(OutputEntry::from(&page));
     outputs.extend([page, manifest.output()]);
     folder::write(out, &outputs)?;

@@ -1,5 +1,4 @@
-//! Page of the replay experiment: one self-contained HTML file. The words are in
-//! `templates/replay.html`.
+//! Page of the replay experiment. The words are in `templates/replay.html`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +7,6 @@ use fauxmaster::internal::{Focus, find_policy, queues};
 use fauxmaster::metrics::{amount, distinct};
 use replay::Scenario;
 use replay::metrics::METRICS;
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::autoscaling::AutoscalingView;
@@ -18,23 +16,18 @@ use super::table::tables;
 use super::verdict::for_display;
 #[doc(hidden)]
 pub use crate::compat::page;
-use crate::manifest::Manifest;
 use crate::number;
-use crate::page::{STYLE, class, colour_variables, quoted, render};
+use crate::plot::Palette;
 use crate::plot::over_time::captions;
-use crate::plot::{Figure, Palette};
+use crate::report::template::class;
+use crate::report::{Page, ShownPolicy};
+use crate::shell::quoted;
 use crate::trace_facts::short_source;
 
 const TEMPLATE: &str = include_str!("../../templates/replay.html");
 
-/// Writes the page. `folder` is the report's folder as the user named it.
-pub(crate) fn page_of(
-    results: &ReplayResults,
-    figures: &[Figure],
-    design: &ReplayDesign,
-    manifest: &Manifest<impl Serialize>,
-    folder: &str,
-) -> String {
+/// Returns what the page shows of the results.
+pub(crate) fn content(results: &ReplayResults, design: &ReplayDesign) -> Page {
     let (run, rows) = (design.config.clone().unchecked(&design.policies), &results.highest().rows);
     let palette = Palette::by_name(rows.iter().map(|row| row.policy.as_str()));
     let colours: BTreeMap<_, _> =
@@ -61,7 +54,7 @@ pub(crate) fn page_of(
             Some(of_queue) => format!("{of_policy}; {}", of_queue.trim_end_matches('.')),
             None => of_policy.to_owned(),
         };
-        json!({ "name": row.policy, "about": about, "colour": colours[&row.policy] })
+        ShownPolicy::new(&row.policy, &about, &palette)
     });
     let definitions =
         METRICS.iter().map(|it| (it.label, it.definition, amount(it.negligible, it.unit)));
@@ -76,7 +69,6 @@ pub(crate) fn page_of(
         }
     }
     let context = json!({
-        "style": format!("{}\n{STYLE}", colour_variables()),
         "policies": policies.collect::<Vec<_>>(),
         "colours": colours,
         "conclusions": conclusions,
@@ -92,18 +84,13 @@ pub(crate) fn page_of(
         "autoscaling": AutoscalingView::of(&run, rows),
         "flags": design,
         "pools": run.pools(),
-        "figures": figures.iter().map(|it| (&it.name, &it.svg)).collect::<BTreeMap<_, _>>(),
         "captions": captions(),
         "trace": results.trace,
         "is_generated": results.is_generated,
-        "manifest": manifest,
         "trace_name": short_source(&results.trace.source),
         "hours": number::decimal((rows[0].end_s - rows[0].begin_s) / 3600.0, 1),
-        "command": command(design, folder),
-        "folder": quoted(folder),
     });
-    render("replay.html", TEMPLATE, &context)
-        .expect("the template fits its context, as every test of this page shows")
+    Page::new(TEMPLATE, &context).written_by(command(design))
 }
 
 /// Returns the tables of an offered load: the main metrics, and all of them by band, size and width.
@@ -135,11 +122,11 @@ pub fn time(count: u64, seconds: Option<f64>) -> String {
     }
 }
 
-/// Returns the command that reproduces the report.
-fn command(design: &ReplayDesign, folder: &str) -> String {
+/// Returns the command that reproduces the report, without `--out`.
+fn command(design: &ReplayDesign) -> String {
     let words = design.arguments().into_iter().map(|(name, value)| match value {
         Some(value) => format!(" --{name} {}", quoted(&value)),
         None => format!(" --{name}"),
     });
-    format!("experiments replay{} --out {}", words.collect::<String>(), quoted(folder))
+    format!("experiments replay{}", words.collect::<String>())
 }

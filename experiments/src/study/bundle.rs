@@ -18,7 +18,7 @@ use super::store::{Record, Store};
 use crate::folder::replace;
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
-use crate::page::quoted;
+use crate::shell::quoted;
 use crate::threads::Pool;
 
 /// How bundles are made and run.

@@ -13,7 +13,8 @@
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words.
 //! - `metrics`: which metrics there are. `traps`: warnings that belong next to them.
-//! - `report` and `verify`: the folder, and its repetition. `inputs`: the input files, and their copies in the folder.
+//! - `report`, `page` and `verify`: the folder, its page, and its repetition.
+//!   `inputs`: the input files, and their copies in the folder.
 //! - `benchmark`: many studies with one scorecard. `why`: why a policy loses a case.
 
 mod benchmark;
@@ -32,6 +33,7 @@ mod labels;
 mod metrics;
 mod on_cell;
 mod options;
+mod page;
 mod plan;
 pub(crate) mod reads;
 mod report;
@@ -302,7 +304,7 @@ fn conclude(
         }
         Err(Ok(Pending { count: pending_count, place, .. })) => {
             let (left, all) = (count(pending_count), counted(status.run_count, "run"));
-            let folder = crate::page::quoted(&store.folder.to_string_lossy());
+            let folder = crate::shell::quoted(&store.folder.to_string_lossy());
             let text = format!(
                 "{left} of {all} wait or run {place}; later: experiments gather {folder}\n"
             );

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::host::Host;
 use crate::fidelity::borgcfg::Borgcfg;
-use crate::page::quoted;
+use crate::shell::quoted;
 
 /// Time after which the user is told that none of an array's tasks is running.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -23,30 +23,24 @@ use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
 use super::results::{Records, Results};
 use super::store::names_in;
 use super::view::Note;
-use super::{benchmark, caption, draw, figure, table, traps, why};
+use super::{benchmark, caption, draw, figure, page, table, traps, why};
+use crate::chart::Chart;
 use crate::chart::table::{Table, caption_file};
-use crate::chart::{Chart, HAS_PDF};
 use crate::folder::{remove, replace};
 use crate::host::{Host, utc_now};
 use crate::manifest::{COMMIT, OutputEntry};
 use crate::number::{counted, rounded};
-use crate::output::{MANIFEST, Output, PAGE, RESULTS_CSV, json, sha256};
-use crate::page::{STYLE, colour_variables, quoted, render};
+use crate::output::{MANIFEST, Output, RESULTS_CSV, json, sha256};
 use crate::replay::verdict::{NOBODY_QUEUED, QUEUED_S_MIN};
-
-const TEMPLATE: &str = include_str!("../../templates/study.html");
-
-/// The parts that the pages of studies and benchmarks share.
-const MACROS: &str = include_str!("../../templates/study-macros.html");
+use crate::report::{LINES_MAX, ShownFigure};
 
 const CHECKED: &str = "a plan is checked when it is made or read";
 
 /// Name of the copy of a study's file.
 const STUDY: &str = "study.yaml";
 
-/// Most rows of a table on the page and in a terminal, and most warnings and failures on the page.
+/// Most rows of a table on the page and in a terminal.
 const ROWS_MAX: usize = 200;
-const LINES_MAX: usize = 20;
 
 /// What a study's folder holds, and how it came about.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -303,7 +297,7 @@ impl Files {
             let name = format!("{}{}", study.prefix, layout.figure.name);
             let Some(draw::Drawn { data, shown, note }) = draw::chart(&layout, results, labels)
             else {
-                views.push(json!({ "name": name, "svg": null }));
+                views.push(json!({ "name": name, "shown": null }));
                 continue;
             };
             let (configurations, caption) =
@@ -318,12 +312,8 @@ impl Files {
             files.extend(
                 Chart { note: below, ..shown }.pdf_files(&name).into_iter().chain(caption_file),
             );
-            views.push(json!({
-                "name": name,
-                "caption": caption,
-                "svg": String::from_utf8_lossy(&files[0].bytes),
-                "files": files.iter().map(|it| &it.name).collect::<Vec<_>>(),
-            }));
+            let shown = ShownFigure::of_files(&files);
+            views.push(json!({ "name": name, "caption": caption, "shown": shown }));
             self.outputs.extend(files);
         }
         views
@@ -335,7 +325,7 @@ impl Files {
         for layout in table::all(study).expect(CHECKED) {
             let name = format!("{}{}", study.prefix, layout.name);
             let Some((mut table, note)) = layout.table(results, labels) else {
-                views.push(json!({ "name": name, "table": null }));
+                views.push(json!({ "name": name, "shown": null }));
                 continue;
             };
             let configurations = &layout.configurations;
@@ -357,7 +347,7 @@ impl Files {
             table.note.extend(wide);
             self.text += &format!("{name}\n{}\n{}\n\n", table.text(), table.note);
             let names: Vec<&String> = files.iter().map(|it| &it.name).collect();
-            views.push(json!({ "name": name, "caption": caption, "table": table, "files": names }));
+            views.push(json!({ "name": name, "caption": caption, "shown": table, "files": names }));
             self.outputs.extend(files);
         }
         views
@@ -365,7 +355,7 @@ impl Files {
 
     /// Writes the files with page and manifest. `failures` has the name and the reason of each missing run.
     pub(super) fn write(
-        self,
+        mut self,
         folder: &Path,
         plan: &Plan,
         records: &Records,
@@ -373,8 +363,8 @@ impl Files {
         inputs: &[Input],
         note: &dyn Fn(&str),
     ) -> anyhow::Result<()> {
-        let Self { mut outputs, timings, views, warnings, explanations, .. } = self;
-        outputs.extend(timings);
+        let mut outputs = std::mem::take(&mut self.outputs);
+        outputs.append(&mut self.timings);
         let traces =
             plan.studies.iter().flat_map(|it| &it.requests).map(|it| (&it.trace, &it.trace_sha256));
         let traces: BTreeMap<_, _> = traces.collect();
@@ -394,25 +384,8 @@ impl Files {
             written: utc_now(),
             outputs: outputs.iter().map(OutputEntry::from).collect(),
         };
-        let context = json!({
-            "style": format!("{}\n{STYLE}", colour_variables()),
-            "heading": plan.heading,
-            "studies": views,
-            "notes": distinct(plan.studies.iter().flat_map(|it| &it.notes)),
-            "manifest": manifest,
-            "warnings": warnings,
-            "explanations": explanations,
-            "contents": inputs::contents(plan, inputs, records),
-            "code_files": plan.code.iter().flat_map(Code::outputs).map(|file| file.name).collect::<Vec<_>>(),
-            "lines_max": LINES_MAX,
-            "has_pdf": HAS_PDF,
-            "is_python": plan.own_policies.is_some(),
-            "folder": quoted(&folder.to_string_lossy()),
-        });
-        let template = if plan.benchmark.is_some() { benchmark::TEMPLATE } else { TEMPLATE };
-        let page = render("study.html", &format!("{MACROS}{template}"), &context)
-            .expect("the template fits its context, as every test of a study shows");
-        let page = Output { name: PAGE.to_owned(), bytes: page.into_bytes(), deterministic: false };
+        let provenance = page::provenance(plan, records, &manifest, folder);
+        let page = page::content(plan, &self, &manifest).output(&[], &provenance);
         manifest.outputs.push(OutputEntry::from(&page));
         outputs.push(page);
         let earlier = Manifest::read(folder).map(|it| it.outputs).unwrap_or_default();

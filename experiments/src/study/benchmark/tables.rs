@@ -11,6 +11,7 @@ use crate::chart::table::{Table, oracles_are};
 use crate::chart::{Axis, Chart, Mark, Panel, Series};
 use crate::number::{counted, decimal, signed_percent, significant};
 use crate::output::Output;
+use crate::report::ShownFigure;
 use crate::study::file::Run;
 use crate::study::plan::Planned;
 use crate::study::report::Files;
@@ -456,10 +457,7 @@ pub(super) fn add_files(
     let censored = "≥: a search gave up, so the true value may be higher. ";
     let censored = if headlines.iter().any(|it| it.is_censored) { censored } else { "" };
     let figure = ranking(&headlines, format!("{censored}{scope}")).map(|it| it.files("ranking"));
-    let ranking = figure.as_ref().map(|files| {
-        let names: Vec<&String> = files.iter().map(|it| &it.name).collect();
-        json!({ "svg": String::from_utf8_lossy(&files[0].bytes), "files": names })
-    });
+    let ranking = figure.as_deref().and_then(ShownFigure::of_files);
     files.outputs.extend(figure.into_iter().flatten());
     let mut tables = serde_json::Map::new();
     let mut add = |name: &str, shown: &Table, printed: Option<Table>| {

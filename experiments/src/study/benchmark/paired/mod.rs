@@ -27,6 +27,7 @@ use super::{Benchmark, brief, runs};
 use crate::chart::Chart;
 use crate::chart::table::Table;
 use crate::output::Output;
+use crate::report::ShownFigure;
 use crate::study::plan::Planned;
 use crate::study::report::Files;
 use crate::study::results::Records;
@@ -310,18 +311,12 @@ pub(super) fn add_files(
         files.text.extend(deciding_tasks.iter().chain(&findings).map(line));
     }
 
-    let shown = |figure: &[Output]| {
-        let names: Vec<&String> = figure.iter().map(|file| &file.name).collect();
-        figure
-            .first()
-            .map(|svg| json!({ "svg": String::from_utf8_lossy(&svg.bytes), "files": names }))
-    };
     files.views.push(json!({
         "suite": benchmark,
         "method": method,
         "scope": scope,
-        "figure": shown(&figure),
-        "priorities_figure": shown(&priorities_figure),
+        "figure": ShownFigure::of_files(&figure),
+        "priorities_figure": ShownFigure::of_files(&priorities_figure),
         "exhibits": exhibits,
         "findings": findings,
         "deciding_tasks": deciding_tasks,
