@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use crate::chart::ENDINGS;
 use crate::fill::{BIN_COUNT, CDF_STEPS};
 use crate::plot::{Charts, Figure, FigureKind, compare};
+use crate::report::{Contents, NamedTable};
 use crate::results::{Pair, Results, RowResult, SweepPoint, Table};
 use crate::run::{RowRun, Run};
 
@@ -78,17 +79,18 @@ pub fn names() -> Vec<String> {
     all.flat_map(with_other_files).collect()
 }
 
-/// Makes the figures of a comparison, and all its files that are the same on every run.
-pub(crate) fn all(results: &Results) -> (Vec<Figure>, Vec<Output>) {
-    let charts = Charts::of(results);
-    let figures = charts.figures();
-    let tables = results
-        .tables
-        .iter()
-        .map(|it| compare::table(it).latex(&format!("machines-{}", it.kind.name())));
-    let outputs =
-        deterministic(results, &figures).into_iter().chain(charts.other_files()).chain(tables);
-    (figures, outputs.collect())
+/// Returns the data, charts and tables of a comparison.
+pub(crate) fn contents(results: &Results) -> Contents {
+    let tables = results.tables.iter().map(|table| NamedTable {
+        name: format!("machines-{}", table.kind.name()),
+        table: compare::table(table),
+    });
+    Contents {
+        data: data(results),
+        charts: Charts::of(results),
+        tables: tables.collect(),
+        attachments: Vec::new(),
+    }
 }
 
 /// Returns the SVG files of figures.
@@ -99,14 +101,16 @@ pub(crate) fn svgs(figures: &[Figure]) -> impl Iterator<Item = Output> {
 /// Makes the files that are the same, byte for byte, on every run with the same flags.
 #[must_use]
 pub fn deterministic(results: &Results, figures: &[Figure]) -> Vec<Output> {
-    let mut outputs = vec![
+    data(results).into_iter().chain(svgs(figures)).collect()
+}
+
+fn data(results: &Results) -> Vec<Output> {
+    vec![
         Output::fixed(RESULTS_JSON, json(results)),
         Output::fixed(RESULTS_CSV, csv(&results_rows(results))),
         Output::fixed(UTILISATION_CSV, csv(&utilisation_rows(results))),
         Output::fixed(FREE_CSV, csv(&free_rows(results))),
-    ];
-    outputs.extend(svgs(figures));
-    outputs
+    ]
 }
 
 /// Makes the file of timings, which differ from run to run.

@@ -8,6 +8,7 @@ use crate::chart::table::Table;
 use crate::number::{percent, rounded};
 use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json, svgs};
 use crate::plot::{Figure, arrivals};
+use crate::report::{Contents, NamedTable};
 
 /// Row of `results.csv`: the state at one percent, under one policy with one seed.
 #[derive(Debug, Serialize)]
@@ -25,26 +26,34 @@ struct CsvRow<'a> {
 /// Makes the results as JSON and CSV, and the figures.
 #[must_use]
 pub fn deterministic(run: &GpuRun, results: &GpuResults, figures: &[Figure]) -> Vec<Output> {
-    let mut outputs = vec![
-        Output::fixed(RESULTS_JSON, json(results)),
-        Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
-    ];
-    outputs.extend(svgs(figures));
-    outputs
+    data(run, results).into_iter().chain(svgs(figures)).collect()
 }
 
-/// Makes the figures, and all files that are the same on every run.
-pub(crate) fn all(run: &GpuRun, results: &GpuResults) -> (Vec<Figure>, Vec<Output>) {
-    let charts = arrivals::charts(results);
-    let figures = charts.figures();
+/// Returns the data, charts and table of the experiment.
+pub(crate) fn contents(run: &GpuRun, results: &GpuResults) -> Contents {
+    Contents {
+        data: data(run, results),
+        charts: arrivals::charts(results),
+        tables: vec![NamedTable { name: "gpu".to_owned(), table: allocation_table(results) }],
+        attachments: Vec::new(),
+    }
+}
+
+fn data(run: &GpuRun, results: &GpuResults) -> Vec<Output> {
+    vec![
+        Output::fixed(RESULTS_JSON, json(results)),
+        Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
+    ]
+}
+
+fn allocation_table(results: &GpuResults) -> Table {
     let mut table = Table::new(1, ["Policy", "GPUs allocated", "Lowest", "Highest"]);
     table.rows.extend(results.rows.iter().map(|row| {
         let Over { mean, min, max } = row.at(100).allocated;
         [row.policy.clone()].into_iter().chain([mean, min, max].map(|it| percent(it, 1))).collect()
     }));
     table.note = "Mean and range of the seeds, once tasks have asked for all GPUs.".to_owned();
-    let outputs = deterministic(run, results, &figures).into_iter().chain(charts.other_files());
-    (figures, outputs.chain([table.latex("gpu")]).collect())
+    table
 }
 
 fn csv_rows(run: &GpuRun) -> Vec<CsvRow<'_>> {

@@ -2,13 +2,11 @@
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
 
 use fauxmaster::internal::{BRIEF_LINES_MAX, Detail, find_policy, policy_files};
 use fauxmaster::{Start, notes};
 use scheduler::Policy;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use traces::Trace;
 
 use super::replay_summary::ReplaySummary;
@@ -18,15 +16,12 @@ use crate::compare::{CompareError, Laboratory};
 use crate::gpu::report::GpuReport;
 use crate::gpu::results::GpuResults;
 use crate::gpu::{GpuFlags, GpuPlan, Inflations};
-use crate::host::utc_now;
-use crate::manifest::{Experiment, Manifest, OutputEntry, OwnPolicies, Seeds, TraceEntry};
-use crate::output::Output;
+use crate::manifest::{Experiment, OwnPolicies, Seeds, TraceEntry};
 use crate::plan::{CompareFlags, Plan};
-use crate::plot::Figure;
 use crate::presets::{Preset, Unfinished};
 use crate::replay::results::{ReplayResults, ReplayTrace};
 use crate::replay::{ReplayPlan, Replays};
-use crate::report::{Page, Provenance};
+use crate::report::{Report, Writer};
 use crate::results::Results;
 use crate::run::{Run, Watch};
 use crate::study::Host;
@@ -178,10 +173,7 @@ pub(super) fn compare_beside(
 #[derive(Debug)]
 pub struct Comparison<'a> {
     plan: Plan,
-    threads: Option<NonZeroUsize>,
-    out: &'a Path,
-    began: Instant,
-    started: String,
+    writer: Writer<'a>,
 }
 
 /// A comparison whose report is written.
@@ -199,8 +191,7 @@ impl<'a> Comparison<'a> {
     /// # Errors
     /// If `out` holds something else.
     pub fn new(plan: Plan, threads: Option<NonZeroUsize>, out: &'a Path) -> anyhow::Result<Self> {
-        folder::check(out)?;
-        Ok(Self { plan, threads, out, began: Instant::now(), started: utc_now() })
+        Ok(Self { plan, writer: Writer::begin(out, threads)? })
     }
 
     /// Runs the comparison and writes its report. Prints nothing. `own_policies` go into the manifest.
@@ -214,7 +205,7 @@ impl<'a> Comparison<'a> {
         gpu_report: Option<&GpuReport>,
         watch: Watch<'_>,
     ) -> anyhow::Result<Compared> {
-        let run = compare::compare(self.plan.clone(), trace, self.threads, watch)?;
+        let run = compare::compare(self.plan.clone(), trace, self.writer.threads, watch)?;
         self.write(&run, own_policies, gpu_report)
     }
 
@@ -224,18 +215,20 @@ impl<'a> Comparison<'a> {
         own_policies: Option<OwnPolicies>,
         gpu_report: Option<&GpuReport>,
     ) -> anyhow::Result<Compared> {
-        let Self { threads, out, began, started, .. } = self;
         let results = Results::of(run);
-        let (figures, mut outputs) = output::all(&results);
-        outputs.push(output::timings(run));
         let flags = &run.plan.flags;
-        let seeds = Seeds { base: flags.seed, trials: (0..flags.trials).collect() };
-        let threads = thread_count(threads);
-        let trace = (&run.trace).into();
-        let manifest = Manifest::new(Experiment::Compare, trace, flags, seeds, threads, started);
-        let manifest = Manifest { own_policies, ..manifest };
-        let page = crate::page::content(run, &results, gpu_report);
-        let seconds = write(out, outputs, manifest, began, &page, &figures)?;
+        let mut contents = output::contents(&results);
+        contents.attachments.push(output::timings(run));
+        let out = self.writer.out;
+        let seconds = self.writer.write(Report {
+            experiment: Experiment::Compare,
+            flags,
+            trace: (&run.trace).into(),
+            seeds: Seeds { base: flags.seed, trials: (0..flags.trials).collect() },
+            own_policies,
+            contents,
+            page: crate::page::content(run, &results, gpu_report),
+        })?;
         let summary = summary(run, &results, out, seconds);
         Ok(Compared { results, summary })
     }
@@ -249,9 +242,8 @@ pub(super) fn gpu(
     engine: &EngineArgs,
 ) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
-    let (began, started) = (Instant::now(), utc_now());
     let plan = GpuPlan::new(flags)?;
-    folder::check(out)?;
+    let writer = Writer::begin(out, *threads)?;
     let trace = gpu::load(&plan.flags)?;
     // The folder may hold the inputs that are now known.
     folder::check(out)?;
@@ -262,18 +254,15 @@ pub(super) fn gpu(
     let run = |runner: &Runner<'_>, bar: &Bar| inflations.all(runner, &|it| bar.show(it));
     run_preset(&inflations, (Some(out), *threads, engine), Bar::new("inflations"), run, |run| {
         let results = GpuResults::of(&run);
-        let (figures, outputs) = gpu::output::all(&run, &results);
-        let (seeds, threads) = (plan.seeds(), thread_count(*threads));
-        let manifest = Manifest::new(
-            Experiment::Gpu,
-            (&run.trace).into(),
-            &run.flags,
-            seeds,
-            threads,
-            started,
-        );
-        let page = gpu::page::content(&results, &run.flags, related);
-        let seconds = write(out, outputs, manifest, began, &page, &figures)?;
+        let seconds = writer.write(Report {
+            experiment: Experiment::Gpu,
+            flags: &run.flags,
+            trace: (&run.trace).into(),
+            seeds: plan.seeds(),
+            own_policies: None,
+            contents: gpu::output::contents(&run, &results),
+            page: gpu::page::content(&results, &run.flags, related),
+        })?;
         answer(*json, &results, || gpu_summary(&results, out, seconds))
     })
 }
@@ -289,8 +278,7 @@ pub(crate) fn run_replays(
     detail: Detail,
 ) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
-    let (began, started) = (Instant::now(), utc_now());
-    folder::check(out)?;
+    let writer = Writer::begin(out, *threads)?;
     let work = plan.shared().read()?;
     // The folder may hold the inputs that are now known.
     folder::check(out)?;
@@ -320,15 +308,16 @@ pub(crate) fn run_replays(
         run,
         |(run, explored)| {
             let results = ReplayResults::of(&run, &work.recording);
-            let (figures, mut outputs) = replay::output::all(&run, &results);
-            outputs.extend(explored);
-            let (seeds, threads) = (plan.seeds(), thread_count(*threads));
             let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
-            let trace = TraceEntry::new(source, sha256, doctor);
-            let manifest =
-                Manifest::new(Experiment::Replay, trace, plan.design(), seeds, threads, started);
-            let page = replay::page::content(&results, plan.design());
-            let seconds = write(out, outputs, manifest, began, &page, &figures)?;
+            let seconds = writer.write(Report {
+                experiment: Experiment::Replay,
+                flags: plan.design(),
+                trace: TraceEntry::new(source, sha256, doctor),
+                seeds: plan.seeds(),
+                own_policies: None,
+                contents: replay::output::contents(&run, &results, explored),
+                page: replay::page::content(&results, plan.design()),
+            })?;
             let summary = ReplaySummary { results: &results, shared: plan.shared(), out, seconds };
             let printed = match detail {
                 Detail::Brief => summary.brief(lines_left),
@@ -342,25 +331,6 @@ pub(crate) fn run_replays(
     )
 }
 
-/// Adds page and manifest to the files of a report, and writes them all. Returns the duration of the
-/// run in seconds.
-fn write<F: Clone + Serialize + DeserializeOwned>(
-    out: &Path,
-    mut outputs: Vec<Output>,
-    mut manifest: Manifest<F>,
-    began: Instant,
-    page: &Page,
-    figures: &[Figure],
-) -> anyhow::Result<f64> {
-    manifest.outputs = outputs.iter().map(OutputEntry::from).collect();
-    manifest.wall_seconds = number::rounded(began.elapsed().as_secs_f64(), 3);
-    let page = page.output(figures, &Provenance::of(&manifest, &out.to_string_lossy()));
-    manifest.outputs.push(OutputEntry::from(&page));
-    outputs.extend([page, manifest.output()]);
-    folder::write(out, &outputs)?;
-    Ok(manifest.wall_seconds)
-}
-
 /// Prints results as JSON or as text.
 pub(super) fn answer<R: Serialize>(
     is_json: bool,
@@ -368,8 +338,4 @@ pub(super) fn answer<R: Serialize>(
     text: impl FnOnce() -> String,
 ) -> anyhow::Result<()> {
     print(&if is_json { output::json(results) } else { text().into_bytes() })
-}
-
-fn thread_count(threads: Option<NonZeroUsize>) -> usize {
-    threads.map_or_else(rayon::current_num_threads, NonZeroUsize::get)
 }

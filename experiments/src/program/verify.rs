@@ -77,7 +77,9 @@ fn run_again(
     threads: Option<NonZeroUsize>,
     watch: Watch<'_>,
 ) -> anyhow::Result<Vec<Output>> {
-    Ok(output::all(&Results::of(&compare::compare(plan, trace, threads, watch)?)).1)
+    Ok(output::contents(&Results::of(&compare::compare(plan, trace, threads, watch)?))
+        .draw()
+        .outputs)
 }
 
 fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bool> {
@@ -88,7 +90,7 @@ fn verify_gpu(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result<bo
     check_trace(&manifest, &trace.sha256)?;
     note_commit(&manifest);
     let run = with_progress("inflations", |progress| gpu::run(&plan, &trace, threads, progress))?;
-    let (_, outputs) = gpu::output::all(&run, &GpuResults::of(&run));
+    let outputs = gpu::output::contents(&run, &GpuResults::of(&run)).draw().outputs;
     judge(folder, &manifest, &outputs)
 }
 
@@ -143,9 +145,8 @@ fn verify_replay(folder: &Path, threads: Option<NonZeroUsize>) -> anyhow::Result
     }
     let focus =
         if manifest.flags.follows_workload { Focus::of(&work.recording) } else { Focus::Placement };
-    let (_, mut outputs) =
-        replay::output::all(&run, &ReplayResults::with_focus(&run, &work.recording, focus));
-    outputs.extend(explored);
+    let results = ReplayResults::with_focus(&run, &work.recording, focus);
+    let outputs = replay::output::contents(&run, &results, explored).draw().outputs;
     judge(folder, &manifest, &outputs)
 }
 

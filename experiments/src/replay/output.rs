@@ -1,6 +1,7 @@
 //! Files of the replay experiment that are the same, byte for byte, on every run with the same
 //! flags.
 
+use fauxmaster::internal::Units;
 use fauxmaster::metrics;
 use replay::Report;
 use serde::Serialize;
@@ -10,6 +11,7 @@ use super::results::ReplayResults;
 use crate::number::rounded;
 use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json, svgs};
 use crate::plot::{Figure, over_time};
+use crate::report::{Contents, NamedTable};
 
 /// Row of `results.csv`: one band under one policy with one draw of the arrivals.
 #[derive(Debug, Serialize)]
@@ -80,28 +82,30 @@ fn metric_rows(run: &ReplayRun) -> Vec<(Run<'_>, metrics::CsvRow)> {
 /// Makes the results as JSON and CSV, and the figures.
 #[must_use]
 pub fn deterministic(run: &ReplayRun, results: &ReplayResults, figures: &[Figure]) -> Vec<Output> {
-    let mut outputs = vec![
+    data(run, results).into_iter().chain(svgs(figures)).collect()
+}
+
+/// Returns the data, charts and table of the experiment. `explorer` is the page that `--explore` asks for.
+pub(crate) fn contents(
+    run: &ReplayRun,
+    results: &ReplayResults,
+    explorer: Option<Output>,
+) -> Contents {
+    let table = super::table::main(results, Units::PerColumn);
+    Contents {
+        data: data(run, results),
+        charts: over_time::charts(results),
+        tables: vec![NamedTable { name: "replay".to_owned(), table }],
+        attachments: explorer.into_iter().collect(),
+    }
+}
+
+fn data(run: &ReplayRun, results: &ReplayResults) -> Vec<Output> {
+    vec![
         Output::fixed(RESULTS_JSON, json(results)),
         Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
         Output::fixed(METRICS_CSV, csv(&metric_rows(run))),
-    ];
-    outputs.extend(svgs(figures));
-    outputs
-}
-
-/// Makes the figures, and all files that are the same on every run.
-pub(crate) fn all(run: &ReplayRun, results: &ReplayResults) -> (Vec<Figure>, Vec<Output>) {
-    let charts = over_time::charts(results);
-    let figures = charts.figures();
-    let outputs = deterministic(run, results, &figures).into_iter().chain(charts.other_files());
-    (
-        figures,
-        outputs
-            .chain([
-                super::table::main(results, fauxmaster::internal::Units::PerColumn).latex("replay")
-            ])
-            .collect(),
-    )
+    ]
 }
 
 fn csv_rows(run: &ReplayRun) -> Vec<CsvRow<'_>> {
