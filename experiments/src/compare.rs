@@ -8,17 +8,20 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::sync::mpsc;
 
+use anyhow::Context;
 use fauxmaster::internal::find_policy;
 use fauxmaster::report::{CompactReport, MachineFill, PackReport};
 use fauxmaster::{CompactError, CompactOptions, PackOptions, QueueChoice};
 use scheduler::QueueOrder;
 use serde::{Deserialize, Serialize};
-use traces::{ReadOptions, Trace, TraceError};
+use traces::{Doctor, ReadOptions, Trace, TraceError};
 
 use crate::agreement::Agreement;
 use crate::plan::{CompareFlags, Plan, Queue, Row};
 use crate::presets::{Preset, Spec};
-use crate::run::{CompactFailure, Failure, Run, RunError, Runner, Watch, run};
+use crate::report::{Contents, Repeatable, STORED_FLAGS, StoredResults};
+use crate::results::Results;
+use crate::run::{CompactFailure, Failure, Progress, Run, RunError, Runner, Watch, run};
 use crate::study::runner::Runner as Runs;
 use crate::trace_facts::TraceFacts;
 
@@ -187,6 +190,29 @@ impl<T: Borrow<Trace> + Sync> Preset for Laboratory<T> {
 
     fn run(&self, part: &Part) -> anyhow::Result<Outcome> {
         self.run_part(*part, &|_| ())
+    }
+}
+
+impl Repeatable for Laboratory<Trace> {
+    type Flags = CompareFlags;
+
+    fn load(flags: CompareFlags) -> anyhow::Result<Self> {
+        let plan = Plan::new(flags).context(STORED_FLAGS)?;
+        Ok(Self { trace: load(&plan.flags)?, plan })
+    }
+
+    fn doctor(&mut self) -> &mut Doctor {
+        &mut self.trace.doctor
+    }
+
+    fn contents(
+        &self,
+        runner: &Runs<'_>,
+        progress: &(dyn Fn(Progress<'_>) + Sync),
+        _: &StoredResults,
+    ) -> anyhow::Result<Contents> {
+        let run = self.compare(runner, Watch::progress(progress))?;
+        Ok(crate::output::contents(&Results::of(&run)))
     }
 }
 

@@ -13,6 +13,7 @@
 //! - [`study::benchmark()`]: the studies that rank policies over many workloads. `public_traces`: where their data is.
 //! - `paper`: the studies that repeat the Borg and Omega papers.
 //! - `presets`: `compare`, `replay`, `gap` and `gpu` as runs for the runner of studies.
+//! - `report`: the one layout of all pages, and the one verification of all folders.
 //! - `threads`: the threads of all experiments. [`chart`]: their figures and tables, with [`svg`].
 //!
 //! A comparison, from flags to files:
@@ -22,11 +23,11 @@
 //! - [`results`]: every number that depends on neither clock nor host, with [`trace_facts`] about
 //!   the trace and [`fill`] about how full machines are. [`answer`] puts the result in words.
 //! - [`plot`]: the figures.
-//! - [`page`]: the HTML page. [`number`]: numbers as people read them.
+//! - [`page`]: what the page shows. [`number`]: numbers as people read them. `shell`: quoted commands.
 //! - [`manifest`]: flags, hashes and [`host`], which is all that a repetition needs.
 //! - [`output`]: the files as bytes. [`folder`]: writes all of them or none, `interrupt` even after
 //!   ctrl-c.
-//! - [`verify`]: compares a report with a new run of its flags.
+//! - [`verify`]: compares files with those of a new run.
 //!
 //! Other experiments:
 //! - `gap`: what the difference between Borg's rules and Kubernetes' consists of.

@@ -14,11 +14,12 @@ use serde_json::{Value, json};
 
 use crate::compare::Laboratory;
 use crate::gap::{GapFlags, Gaps};
-use crate::gpu::{GpuFlags, GpuPlan, Inflations};
+use crate::gpu::{GpuFlags, Inflations};
 use crate::output::sha256;
-use crate::plan::{CompareFlags, Plan};
+use crate::plan::CompareFlags;
+use crate::replay::Replays;
 use crate::replay::design::ReplayDesign;
-use crate::replay::{ReplayPlan, Replays};
+use crate::report::Repeatable;
 use crate::run::Progress;
 use crate::study::runner::{EngineArgs, Folder, Job, Origin, Runner, Stored, What};
 use crate::study::{Host, Record};
@@ -80,19 +81,10 @@ impl<P: Preset> Parts for P {
 pub(crate) fn read(origin: &Origin) -> anyhow::Result<Box<dyn Parts + Send>> {
     let preset: Box<dyn Parts + Send> =
         match origin.preset.clone().context("the bundle names no preset")? {
-            Spec::Compare(flags) => Box::new(Laboratory {
-                trace: crate::compare::load(&flags)?,
-                plan: Plan::new(flags)?,
-            }),
+            Spec::Compare(flags) => Box::new(Laboratory::load(flags)?),
             Spec::Gap(flags) => Box::new(Gaps { trace: flags.trace().load()?, flags }),
-            Spec::Gpu(flags) => Box::new(Inflations {
-                trace: crate::gpu::load(&flags)?,
-                plan: GpuPlan::new(flags)?,
-            }),
-            Spec::Replay(design) => {
-                let plan = ReplayPlan::of_design(*design)?;
-                Box::new(Replays { work: plan.shared().read()?, plan })
-            }
+            Spec::Gpu(flags) => Box::new(Inflations::load(flags)?),
+            Spec::Replay(design) => Box::new(Replays::load(*design)?),
         };
     ensure!(
         preset.hash() == origin.plan,

@@ -1,4 +1,4 @@
-//! Verification of a report: compares its deterministic files with those of a new run.
+//! Compares the deterministic files of a report with those of a new run, for the verification of any report.
 //!
 //! In: a report's folder and manifest, and the deterministic files of a run with the same flags.
 //! Out: a finding for each file. Nothing is written.

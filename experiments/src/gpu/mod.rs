@@ -18,14 +18,17 @@ use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
+use anyhow::Context;
 use fauxmaster::internal::find_policy;
 use fauxmaster::{InflateError, InflateOptions, InflationPoint, inflate};
 use scheduler::{Policy, UnknownPolicy};
 use serde::{Deserialize, Serialize};
-use traces::{ReadOptions, Trace, TraceError};
+use traces::{Doctor, ReadOptions, Trace, TraceError};
 
+use self::results::GpuResults;
 use crate::manifest::Seeds;
 use crate::presets::{Preset, Spec};
+use crate::report::{Contents, Repeatable, STORED_FLAGS, StoredResults};
 use crate::run::Progress;
 use crate::study::runner::Runner;
 use crate::threads::pairs;
@@ -192,6 +195,29 @@ impl<T: Borrow<Trace> + Sync> Preset for Inflations<T> {
             self.trace.borrow(),
             &InflateOptions { policy, seed, until_percent: UNTIL_PERCENT },
         )?)
+    }
+}
+
+impl Repeatable for Inflations<Trace> {
+    type Flags = GpuFlags;
+
+    fn load(flags: GpuFlags) -> anyhow::Result<Self> {
+        let plan = GpuPlan::new(flags).context(STORED_FLAGS)?;
+        Ok(Self { trace: load(&plan.flags)?, plan })
+    }
+
+    fn doctor(&mut self) -> &mut Doctor {
+        &mut self.trace.doctor
+    }
+
+    fn contents(
+        &self,
+        runner: &Runner<'_>,
+        progress: &(dyn Fn(Progress<'_>) + Sync),
+        _: &StoredResults,
+    ) -> anyhow::Result<Contents> {
+        let run = self.all(runner, progress)?;
+        Ok(output::contents(&run, &GpuResults::of(&run)))
     }
 }
 

@@ -302,15 +302,8 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Gap(command) => gap::run(&command)?,
         Command::Ablation(command) => run_ablation(&command)?,
         Command::Fidelity(command) => run_fidelity(&command)?,
-        Command::Verify(VerifyCommand { folder, sample: None, threads }) => {
-            return verify(&folder, threads);
-        }
         Command::Verify(VerifyCommand { folder, sample, threads }) => {
-            anyhow::ensure!(
-                crate::study::is_study(&folder),
-                "--sample needs the folder of a study"
-            );
-            return study::verify(&folder, sample, threads);
+            return verify::run(&folder, sample, threads);
         }
         Command::Run(arguments) => return study::run(&arguments),
         Command::Benchmark(arguments) => return study::benchmark(&arguments),

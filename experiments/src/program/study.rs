@@ -1,7 +1,6 @@
 //! `experiments run`, `benchmark`, `why`, `paper`, `gather` and `work`, with this program as the host of a study.
 
 use std::fs;
-use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -197,14 +196,4 @@ pub(super) fn gather(
 
 pub(super) fn work(bundle: &Path) -> anyhow::Result<bool> {
     Bundle::read(&restore(bundle)?)?.run(&Program(Bar::hidden()))
-}
-
-pub(super) fn verify(
-    folder: &Path,
-    sample: Option<NonZeroUsize>,
-    threads: Option<NonZeroUsize>,
-) -> anyhow::Result<bool> {
-    let found = study::verify(&restore(folder)?, sample, threads, &Program::new())?;
-    let has_runs = found.iter().any(|it| it.0.starts_with("run "));
-    super::verify::tell(folder, &found, if has_runs { "check" } else { "file" })
 }

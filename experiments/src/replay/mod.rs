@@ -23,7 +23,8 @@ use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
-use fauxmaster::internal::{Run, RunConfig, find_policy, policy_files};
+use anyhow::Context;
+use fauxmaster::internal::{Focus, Run, RunConfig, find_policy, policy_files};
 use fauxmaster::replay::FactorArg;
 use fauxmaster::scenario::check_recorded;
 use fauxmaster::work::Work;
@@ -32,13 +33,16 @@ use replay::internal::Failure;
 use replay::{Options, Report, Scenario, Unbalanced};
 use scheduler::{Accounting, UnknownPolicy};
 use serde::{Deserialize, Serialize};
+use traces::Doctor;
 
 use self::design::ReplayDesign;
+use self::results::ReplayResults;
 #[doc(hidden)]
 pub use crate::compat::{ReplayFlags, ReplaySettings, load};
 use crate::manifest::Seeds;
 use crate::output::Output;
 use crate::presets::{Preset, Spec};
+use crate::report::{Contents, Repeatable, STORED_FLAGS, StoredResults};
 use crate::run::Progress;
 use crate::study::runner::Runner;
 use crate::threads::pairs;
@@ -316,6 +320,37 @@ impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
             Part::Recorded => Ok((plan.recorded(work)?.into_iter().collect(), None)),
             Part::Explore => Ok((Vec::new(), Some(explore::page(plan, work)?))),
         }
+    }
+}
+
+impl Repeatable for Replays<Work> {
+    type Flags = ReplayDesign;
+
+    fn load(flags: ReplayDesign) -> anyhow::Result<Self> {
+        let plan = ReplayPlan::of_design(flags).context(STORED_FLAGS)?;
+        Ok(Self { work: plan.shared().read()?, plan })
+    }
+
+    fn doctor(&mut self) -> &mut Doctor {
+        &mut self.work.recording.doctor
+    }
+
+    fn contents(
+        &self,
+        runner: &Runner<'_>,
+        progress: &(dyn Fn(Progress<'_>) + Sync),
+        stored: &StoredResults,
+    ) -> anyhow::Result<Contents> {
+        let (mut run, explorer) = self.all(runner, progress)?;
+        let rows = run.loads.iter_mut().flat_map(|(_, rows)| rows).chain(&mut run.rows);
+        for report in rows.flat_map(|row| &mut row.reports).chain(&mut run.recorded) {
+            stored.drop_newer_parts(report);
+        }
+
+        let trace = &self.work.recording;
+        let focus =
+            if self.plan.design.follows_workload { Focus::of(trace) } else { Focus::Placement };
+        Ok(output::contents(&run, &ReplayResults::with_focus(&run, trace, focus), explorer))
     }
 }
 

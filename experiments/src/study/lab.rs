@@ -19,8 +19,9 @@ use super::inputs::{FRAMES, copies_in, frames_in};
 use super::plan::Plan;
 use super::reads::Reads;
 use super::report::Manifest;
-use crate::manifest::{COMMIT, OwnPolicies};
+use crate::manifest::OwnPolicies;
 use crate::output::sha256;
+use crate::report::note_other_commit;
 use crate::verify::TraceChanged;
 
 /// A configuration, with all that repeats it.
@@ -164,12 +165,7 @@ impl<'h> Lab<'h> {
             "the study has policies in Python: use the `experiments` that `pip install ./python` provides, or \
              `fauxmaster.verify` and `fauxmaster.why` in Python"
         );
-        if manifest.commit != COMMIT {
-            host.note(&format!(
-                "note: commit {} did the runs, and {COMMIT} made this program",
-                manifest.commit
-            ));
-        }
+        note_other_commit(&manifest.commit, host);
         Ok(Self { follows_records: true, substitute: copies_in(folder, &manifest.inputs), ..lab })
     }
 

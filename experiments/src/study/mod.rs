@@ -70,6 +70,7 @@ use self::runner::{EngineArgs, Folder, Job, Pending, Runner, What};
 pub use self::schema::schema;
 pub(crate) use self::store::Record;
 use self::store::Store;
+pub(crate) use self::verify::repeat;
 pub use self::verify::{own_policies, verify};
 use crate::chart::HAS_PDF;
 use crate::folder::replace;

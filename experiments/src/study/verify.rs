@@ -1,4 +1,4 @@
-//! Repeats the runs of a study, or a sample of them, and compares. The stored runs play no part, so a folder
+//! Repeats the runs of a study, or a sample of them, for its verification. The stored runs play no part, so a folder
 //! without `runs` can be verified too, unless a real kube-scheduler decided: its recorded decisions are followed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,8 +17,9 @@ use super::store::{Record, Store, key_of};
 use crate::manifest::OwnPolicies;
 use crate::number::counted;
 use crate::output::RESULTS_CSV;
+use crate::report::{self, Check, Repetition};
 use crate::threads::{Pool, counter};
-use crate::verify::{Finding, Outcome, as_written, outcomes};
+use crate::verify::{Finding, Outcome};
 
 /// Returns the custom policies of a study's folder, which the host of [`verify`] has to restore.
 ///
@@ -39,6 +40,17 @@ pub fn verify(
     threads: Option<NonZeroUsize>,
     host: &dyn Host,
 ) -> anyhow::Result<Vec<(String, Outcome)>> {
+    let verification = report::verify(folder, repeat(folder, sample, threads, host)?);
+    Ok(verification.checks().map(|check| (check.name.clone(), check.outcome)).collect())
+}
+
+/// Repeats all runs of the study in `folder` and makes its files again, or repeats only a `sample` of the runs.
+pub(crate) fn repeat(
+    folder: &Path,
+    sample: Option<NonZeroUsize>,
+    threads: Option<NonZeroUsize>,
+    host: &dyn Host,
+) -> anyhow::Result<Repetition> {
     let (plan, shown) = (Plan::read(folder)?, folder.display());
     let manifest = Manifest::of_current_plan(folder)?;
     ensure!(
@@ -92,25 +104,15 @@ pub fn verify(
         Some((unit.id.clone(), record?.only(|key| !has_all || keys.contains(key))))
     };
     let records: Records = units.iter().zip(ran).filter_map(as_then).collect();
-    let mut found = match is_sample {
-        true => manifest
-            .outputs
-            .iter()
-            .filter(|it| it.deterministic)
-            .map(|it| (it.name.clone(), as_written(folder, it)))
-            .collect(),
-        false => outcomes(folder, &manifest.outputs, &Files::of(&plan, &records, folder).outputs),
-    };
-    if is_sample || !found.iter().all(|it| it.1.holds()) {
-        found.extend(
-            of_runs(folder, &units, &records).into_iter().filter(|it| is_sample || !it.1.holds()),
-        );
-    }
-    Ok(found)
+    Ok(Repetition {
+        outputs: (!is_sample).then(|| Files::of(&plan, &records, folder).outputs),
+        runs: of_runs(folder, &units, &records),
+        listed: manifest.outputs,
+    })
 }
 
 /// Compares each run with its rows in `results.csv`.
-fn of_runs(folder: &Path, units: &[Unit<'_>], records: &Records) -> Vec<(String, Outcome)> {
+fn of_runs(folder: &Path, units: &[Unit<'_>], records: &Records) -> Vec<Check> {
     let mut stored: BTreeMap<&String, BTreeMap<String, String>> = BTreeMap::new();
     let mut found = Vec::new();
     for unit in units {
@@ -135,10 +137,9 @@ fn of_runs(folder: &Path, units: &[Unit<'_>], records: &Records) -> Vec<(String,
         let before = by_run
             .get(&row_start(unit.study, unit.configuration, unit.seed))
             .map_or("", String::as_str);
-        found.push((
-            format!("run {}", unit.name()),
-            Outcome::Bytes(if before == again { Finding::Same } else { Finding::Differs }),
-        ));
+        let finding = if before == again { Finding::Same } else { Finding::Differs };
+        found
+            .push(Check { name: format!("run {}", unit.name()), outcome: Outcome::Bytes(finding) });
     }
     found
 }

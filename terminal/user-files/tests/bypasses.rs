@@ -62,7 +62,7 @@ const READERS: &[&str] = &[
     // These read earlier outputs, which may be replaced.
     "borgcfg/src/command/import.rs",
     "experiments/src/manifest.rs",
-    "experiments/src/program/verify.rs",
+    "experiments/src/report/stored.rs",
     "experiments/src/study/plan.rs",
     "experiments/src/study/report.rs",
     "experiments/src/study/store.rs",
