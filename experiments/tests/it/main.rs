@@ -13,6 +13,7 @@ mod priority_benchmark;
 mod program;
 mod queues;
 mod released;
+mod reports;
 mod site;
 mod slurm;
 mod study;
