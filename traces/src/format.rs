@@ -16,7 +16,7 @@ use crate::trace::Workload;
 
 /// What reading a trace needs, and what it finds out on the way.
 pub(crate) struct Reader<'a> {
-    pub(crate) source: &'a Source<'a>,
+    pub(crate) source: &'a Source,
     pub(crate) options: HistoryOptions,
     pub(crate) examiner: Examiner,
     pub(crate) hash: InputHash,
@@ -42,7 +42,7 @@ pub(crate) enum Parents {
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(source: &'a Source<'a>, read: ReadOptions, options: HistoryOptions) -> Self {
+    pub(crate) fn new(source: &'a Source, read: ReadOptions, options: HistoryOptions) -> Self {
         let (examiner, hash) = (Examiner::new(read), InputHash::default());
         Self {
             source,

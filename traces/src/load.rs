@@ -11,8 +11,8 @@ use traces_tables::input::{InputFile, InputHash};
 use crate::cache::{Cache, ParsedCell};
 use crate::format::Reader;
 use crate::over_time::{ONLY_TABLES, check_within, hours, whole_history};
-use crate::recognise::{recognise, tell_format};
-use crate::source::Source;
+use crate::recognise::{resolve, tell_format};
+use crate::source::{Derivation, Source};
 use crate::trace::{Trace, Workload, finish};
 use crate::{cell_folder, formats, manifests, part, reading, scaled};
 
@@ -25,9 +25,13 @@ const ONLY_REPLAYED: &str =
 /// If the source names no format, a file cannot be read, a row or an entry is wrong (in strict
 /// reading only), or the trace has no machine or no job. The message is one line.
 pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
-    let recognised = recognise(source)?;
-    let mut trace = load_named(&recognised, options)?;
-    tell_format(&mut trace.doctor, source, &recognised);
+    load_source(Source::new(source), options)
+}
+
+fn load_source(source: Source, options: ReadOptions) -> Result<Trace, TraceError> {
+    let source = resolve(source)?;
+    let mut trace = load_named(&source, options)?;
+    tell_format(&mut trace.doctor, &source);
     Ok(trace)
 }
 
@@ -104,15 +108,14 @@ pub fn load_manifest(label: &str, bytes: &[u8], options: ReadOptions) -> Result<
     finish(&file.label, cell, Workload::All, examiner, hash)
 }
 
-fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
-    if let Some(scaled) = source.strip_prefix("scaled:") {
-        return load_scaled(source, scaled, options);
+fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
+    if named.format == "scaled" && named.path.is_some() {
+        return load_scaled(named, options);
     }
-    if let Some(part) = part::Wish::read(source) {
-        return load_part(source, part?, options);
+    if let Some(part) = part::Wish::read(named) {
+        return load_part(named, part?, options);
     }
-    let named = Source::new(source);
-    let format = formats::of(&named)?;
+    let format = formats::of(named)?;
     if format.name == manifests::recording::FORMAT.name {
         return Err(named.error(ONLY_REPLAYED));
     }
@@ -129,7 +132,7 @@ fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
         return Err(named.error(format!("--columns {part}: only a replay reads that table")));
     }
     if let Some(at) = &named.reading.at {
-        return moment(whole_history(&named, options, HistoryOptions::default())?, at);
+        return moment(whole_history(named, options, HistoryOptions::default())?, at);
     }
     let Some(snapshot) = format.snapshot else {
         return Err(named.error(
@@ -138,42 +141,42 @@ fn load_named(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
         ));
     };
     let parse = || {
-        let mut reader = Reader::new(&named, options, HistoryOptions::default());
+        let mut reader = Reader::new(named, options, HistoryOptions::default());
         let (cell, workload) = snapshot(&mut reader)?;
-        finish(source, cell, workload, reader.examiner, reader.hash).map(ParsedCell)
+        finish(&named.given, cell, workload, reader.examiner, reader.hash).map(ParsedCell)
     };
-    let ParsedCell(trace) = Cache::of(&named, options)?.get_or_fill("cell", parse)?;
-    Ok(Trace { source: source.to_owned(), ..trace })
+    let ParsedCell(trace) = Cache::of(named, options)?.get_or_fill("cell", parse)?;
+    Ok(Trace { source: named.given.clone(), ..trace })
 }
 
-/// Reads a scaled trace; `text` is the part `N:TRACE` of `source`.
-fn load_scaled(source: &str, text: &str, options: ReadOptions) -> Result<Trace, TraceError> {
-    let bad_source = |problem: String| TraceError::BadSource { given: source.to_owned(), problem };
-    let (copies, of) = text.split_once(':').ok_or_else(|| {
-        bad_source("write `scaled:N:TRACE`, such as `scaled:8:google-2011-t0`".into())
-    })?;
+/// Reads a scaled trace.
+fn load_scaled(source: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
+    let Derivation { arguments: copies, of } = source
+        .derivation
+        .as_ref()
+        .ok_or_else(|| source.error("write `scaled:N:TRACE`, such as `scaled:8:google-2011-t0`"))?;
     let copies = copies.parse().ok().filter(|copies| (1..=scaled::COPIES_MAX).contains(copies));
     let copies =
-        copies.ok_or_else(|| bad_source(format!("N is not in 1..={}", scaled::COPIES_MAX)))?;
-    let trace = load(of, options)?;
+        copies.ok_or_else(|| source.error(format!("N is not in 1..={}", scaled::COPIES_MAX)))?;
+    let trace = load_source((**of).clone(), options)?;
     if trace.cell.kube.is_some() {
-        return Err(bad_source("a Kubernetes cluster cannot be copied".into()));
+        return Err(source.error("a Kubernetes cluster cannot be copied"));
     }
-    Ok(Trace { source: source.to_owned(), ..scaled::scale(trace, copies) })
+    Ok(Trace { source: source.given.clone(), ..scaled::scale(trace, copies) })
 }
 
 /// Reads a part of a trace.
 fn load_part(
-    source: &str,
+    source: &Source,
     part: part::Wish<'_>,
     options: ReadOptions,
 ) -> Result<Trace, TraceError> {
-    let trace = load(part.of, options)?;
+    let trace = load_source(part.of.clone(), options)?;
     part.check(source, &trace.cell.machines)?;
     if trace.cell.kube.is_some() || trace.cell.jobs.iter().any(|job| job.kind == JobKind::AllocSet)
     {
         let problem = "a Kubernetes cluster or a cell with alloc sets cannot be divided";
-        return Err(Source::new(source).error(problem));
+        return Err(source.error(problem));
     }
-    Ok(Trace { source: source.to_owned(), ..part::draw(trace, part.machine_count, part.seed) })
+    Ok(Trace { source: source.given.clone(), ..part::draw(trace, part.machine_count, part.seed) })
 }

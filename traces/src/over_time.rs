@@ -1,15 +1,17 @@
 //! Reads a trace over time: its whole history, a window of it, or a part.
 
+use traces_kube::recording::pools::price_nodes;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 
 use crate::cache::{Cache, ParsedHistory};
 use crate::format::{Format, Parents, Reader};
+use crate::machines::catalogue::Catalogue;
 use crate::machines::{self, catalogue, slurm_conf};
-use crate::reading::{self, MachineForm, Reading};
-use crate::recognise::{recognise, tell_format};
-use crate::source::{self, Source};
+use crate::reading::{self, MachineForm};
+use crate::recognise::{resolve, tell_format};
+use crate::source::Source;
 use crate::{formats, jobs, part};
 
 pub(crate) const ONLY_TABLES: &str =
@@ -24,7 +26,7 @@ pub fn history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    read_history(source, options, of, MachineForm::Complete)
+    read_history(Source::new(source), options, of, MachineForm::Complete)
 }
 
 /// Does the same as [`history()`], but reads an SWF log in which only processors count as one machine, with one task
@@ -37,7 +39,7 @@ pub fn pooled_history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    read_history(source, options, of, MachineForm::Pooled)
+    read_history(Source::new(source), options, of, MachineForm::Pooled)
 }
 
 /// Does the same as [`crate::history()`], but leaves a catalogue's spare machines bare unless the workload needs their attributes.
@@ -51,7 +53,7 @@ pub fn bare_history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    let mut history = read_history(source, options, of, MachineForm::Bare)?;
+    let mut history = read_history(Source::new(source), options, of, MachineForm::Bare)?;
     if history.needs_attributes() {
         history.complete_machines();
     }
@@ -65,16 +67,17 @@ pub fn can_infer_machines(error: &TraceError) -> bool {
 }
 
 fn read_history(
-    source: &str,
+    source: Source,
     options: ReadOptions,
     of: HistoryOptions,
     form: MachineForm,
 ) -> Result<History, TraceError> {
-    let (name, mut reading) = Reading::split(source);
+    let source = resolve(source)?;
+    let reading = &source.reading;
     // A pool has no machines that could cost anything, and power follows usage.
     let has = |key| {
         reading.catalogue.is_some()
-            || reading.cluster.iter().any(|it| it.replace(' ', "").contains(key))
+            || reading.cluster.iter().any(|option| option.replace(' ', "").contains(key))
     };
     let form = match form {
         MachineForm::Pooled if ["price=", "peak=", "max="].into_iter().any(has) => {
@@ -84,47 +87,41 @@ fn read_history(
         MachineForm::Complete | MachineForm::Pooled | MachineForm::Bare => form,
     };
     let of = HistoryOptions { reads_usage: of.reads_usage || has("peak="), ..of };
-    let Some(path) = reading.catalogue.take() else {
+    let Some(path) = &reading.catalogue else {
         return read_window(source, options, of, form);
     };
-    let (catalogue, named) = (
-        catalogue::Catalogue::read_with(&path, &source::table_options(source, options))?,
-        recognise(source)?,
-    );
-    let mut history;
+
+    let catalogue = Catalogue::read_with(path, &source.table_options(options))?;
     // The reader of openb builds machines only for `--cluster`, and otherwise reads its node list.
     let builds_machines = |format: &Format| {
         format.takes[0] && (format.name != "openb" || !reading.cluster.is_empty())
     };
-    if formats::of(&Source::new(&named)).is_ok_and(builds_machines)
-        && part::Wish::read(&named).is_none()
-    {
+    let mut history;
+    if formats::of(&source).is_ok_and(builds_machines) {
         history = read_window(source, options, of, form)?;
     } else {
-        history = read_window(&reading.join(name), options, of, MachineForm::Complete)?;
+        history = read_window(source.without_catalogue(), options, of, MachineForm::Complete)?;
         let applied = if history.cell.kube.is_some() {
-            traces_kube::recording::pools::price_nodes(&catalogue.types, &mut history)
+            price_nodes(&catalogue.types, &mut history)
         } else {
             catalogue.replace_machines(&mut history, form)
         };
-        applied.map_err(|it| Source::new(source).error(it))?;
-        history.source = named;
+        applied.map_err(|problem| source.error(problem))?;
+        history.source = source.given;
     }
     catalogue.sign(&mut history);
     Ok(history)
 }
 
 fn read_window(
-    source: &str,
+    mut named: Source,
     options: ReadOptions,
     of: HistoryOptions,
     form: MachineForm,
 ) -> Result<History, TraceError> {
-    let (given, source) = (source, &*recognise(source)?);
-    if let Some(part) = part::Wish::read(source) {
-        return history_of_part(source, part?, options, of);
+    if let Some(part) = part::Wish::read(&named) {
+        return history_of_part(&named, part?, options, of);
     }
-    let mut named = Source::new(source);
     named.reading.machine_form = form;
     let wrong = |problem: String| named.error(problem);
     if named.reading.at.is_some() {
@@ -155,13 +152,13 @@ fn read_window(
         (history.decisions, history.log.starts) = Default::default();
     }
     length_us.into_iter().for_each(|us| history.end_at(from_us.saturating_add(us)));
-    tell_format(&mut history.doctor, given, source);
+    tell_format(&mut history.doctor, &named);
     Ok(history)
 }
 
 /// Reads a history without cutting a window out of it.
 pub(crate) fn whole_history(
-    source: &Source<'_>,
+    source: &Source,
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
@@ -216,21 +213,22 @@ pub(crate) fn whole_history(
 
 /// Reads what happened from outside in a part of a trace.
 fn history_of_part(
-    source: &str,
+    source: &Source,
     part: part::Wish<'_>,
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    let whole = history(part.of, options, HistoryOptions { follows_parents: false, ..of })?;
+    let of = HistoryOptions { follows_parents: false, ..of };
+    let whole = read_history(part.of.clone(), options, of, MachineForm::Complete)?;
     if whole.generator.is_some() {
-        return Err(Source::new(source).error(ONLY_TABLES));
+        return Err(source.error(ONLY_TABLES));
     }
     if whole.cell.kube.is_some() {
-        return Err(Source::new(source).error("a Kubernetes cluster cannot be divided"));
+        return Err(source.error("a Kubernetes cluster cannot be divided"));
     }
     part.check(source, &whole.cell.machines)?;
     let mut drawn = part::draw_over_time(whole, part.machine_count, part.seed);
-    source.clone_into(&mut drawn.source);
+    source.given.clone_into(&mut drawn.source);
     Ok(drawn)
 }
 

@@ -2,6 +2,8 @@
 //!
 //! They follow the name as on a command line: `jobs:log.csv --cluster 4:cpu=8`. So whatever stores or prints the name
 //! of a trace says all that reading it depends on.
+//!
+//! In a path, a word that looks like such an option has a backslash before it: `jobs:week \--at work.csv`.
 
 use std::fmt::Write as _;
 
@@ -82,8 +84,8 @@ impl Reading {
             match option.trim() {
                 "--cluster" => reading.cluster.insert(0, value),
                 "--columns" => reading.columns.insert(0, value),
-                "--slurm-conf" => _ = reading.slurm_conf.get_or_insert(value),
-                "--catalogue" => _ = reading.catalogue.get_or_insert(value),
+                "--slurm-conf" => _ = reading.slurm_conf.get_or_insert(unescape(&value)),
+                "--catalogue" => _ = reading.catalogue.get_or_insert(unescape(&value)),
                 "--from" => _ = reading.from.get_or_insert(value),
                 "--for" => _ = reading.length.get_or_insert(value),
                 "--at" => _ = reading.at.get_or_insert(value),
@@ -109,6 +111,8 @@ impl Reading {
             tables,
             machine_form: _,
         } = self;
+        let [slurm_conf, catalogue] =
+            [slurm_conf, catalogue].map(|path| path.as_deref().map(escape));
         let values = [
             &cluster[..],
             columns,
@@ -145,6 +149,37 @@ impl Reading {
     }
 }
 
+/// Whether a word would be taken for an option if it had no backslashes before it.
+fn looks_like_option(word: &str) -> bool {
+    let word = word.trim_start_matches('\\');
+    word.starts_with("--tables") || OPTIONS.iter().any(|option| option.trim() == word)
+}
+
+/// Changes each word of a text that looks like an option and follows a blank.
+fn change_options(text: &str, change: fn(&str) -> String) -> String {
+    let words = text.split(' ').enumerate().map(|(position, word)| {
+        if position > 0 && looks_like_option(word) { change(word) } else { word.to_owned() }
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// Writes a path so that no part of it is taken for an option.
+pub(crate) fn escape(path: &str) -> String {
+    change_options(path, |word| format!("\\{word}"))
+}
+
+/// Returns the path that [`escape`] has written.
+pub(crate) fn unescape(text: &str) -> String {
+    change_options(text, |word| word.strip_prefix('\\').unwrap_or(word).to_owned())
+}
+
+/// Returns the position of the blank before each word that looks like an option.
+pub(crate) fn option_starts(text: &str) -> Vec<usize> {
+    let is_option =
+        |&blank: &usize| text[blank + 1..].split(' ').next().is_some_and(looks_like_option);
+    text.match_indices(' ').map(|(blank, _)| blank).filter(is_option).collect()
+}
+
 fn duration_us(text: &str) -> Option<u64> {
     let us = units::duration(text.trim()).filter(|_| !text.trim().starts_with('+'))?;
     u64::try_from(traces_tables::rows::rounded(us)).ok()
@@ -167,5 +202,21 @@ mod tests {
         let (name, reading) = Reading::split(source);
         assert_eq!((name, &*reading.columns[0]), ("jobs:my jobs.csv", "id=Job ID"));
         assert_eq!(reading.join(name), source);
+    }
+
+    #[test]
+    fn a_path_may_look_like_options() {
+        for path in ["a --at b.csv", "a --for", "a --tables.csv", r"a \--at  --from b", "--at b"] {
+            let reading = Reading {
+                catalogue: Some(format!("./{path}")),
+                at: Some("peak".to_owned()),
+                ..Reading::default()
+            };
+            let joined = reading.join(&escape(path));
+
+            let (name, read) = Reading::split(&joined);
+            assert_eq!(unescape(name), path);
+            assert_eq!(read, reading, "{joined}");
+        }
     }
 }

@@ -14,6 +14,8 @@ use crate::format::{Format, Probe};
 use crate::formats::{self, ALL};
 use crate::job_fields::{FIELDS, SCHEMA};
 use crate::jobs::read::table_files;
+use crate::part::Wish;
+use crate::reading::{escape, option_starts};
 use crate::source::Source;
 
 /// Returns a source with its format named. A path without one is recognised by its content.
@@ -21,23 +23,33 @@ use crate::source::Source;
 /// # Errors
 /// If the path exists, and its content fits no format or several.
 pub fn recognise(source: &str) -> Result<String, TraceError> {
-    let named = Source::new(source);
-    if let Some(part) = crate::part::Wish::read(source).and_then(Result::ok) {
-        return Ok(format!("{}{}", &source[..source.len() - part.of.len()], recognise(part.of)?));
+    resolve(Source::new(source)).map(|source| source.given)
+}
+
+/// Does the work of [`recognise`] for a name that is parsed.
+pub(crate) fn resolve(source: Source) -> Result<Source, TraceError> {
+    if let Some(Ok(part)) = Wish::read(&source) {
+        let prefix = &source.given[..source.given.len() - part.of.given.len()];
+        let of = resolve(part.of.clone())?;
+        if of.given == part.of.given {
+            return Ok(source);
+        }
+        return Ok(Source {
+            is_detected: of.is_detected,
+            ..Source::new(&format!("{prefix}{}", of.given))
+        });
     }
+    let named = with_whole_path(source);
     let is_stream = |path: &Path| path.exists() && !path.is_file() && !path.is_dir();
-    if named.name == "-" || is_stream(Path::new(named.name)) {
+    if named.name == "-" || is_stream(Path::new(&named.name)) {
         return Err(named.error(format!(
             "a stream can be read only once: name its format, as in `jobs:{}`",
             named.name
         )));
     }
-    let whole = vec![input::path(named.name)];
-    let paths =
-        if whole[0].exists() { whole } else { named.name.split(',').map(input::path).collect() };
-    if ALL.iter().any(|it| it.name == named.format) || !paths.iter().all(|path| path.exists()) {
-        return Ok(source.to_owned());
-    }
+    let Some(paths) = existing_paths(&named.name).filter(|_| !names_format(&named)) else {
+        return Ok(named);
+    };
     // A look at the beginning of a file unpacks all of it.
     let probe = match paths.last().filter(|it| it.is_file()).cloned().and_then(Cache::of_file) {
         Some(cache) => cache.get_or_fill(&format!("probe {}", paths.len()), || look_at(&paths))?,
@@ -61,7 +73,10 @@ pub fn recognise(source: &str) -> Result<String, TraceError> {
         formats.iter().map(|it| format!("`{}`", it.syntax)).collect::<Vec<_>>().join(", ")
     };
     match found[..] {
-        [format] => Ok(format!("{}:{source}", format.name)),
+        [format] => Ok(Source {
+            is_detected: true,
+            ..Source::new(&format!("{}:{}", format.name, named.given))
+        }),
         [] if let Some(what) = crate::other_traces::batch_log(&probe.start) => {
             Err(named.error(what))
         }
@@ -73,6 +88,38 @@ pub fn recognise(source: &str) -> Result<String, TraceError> {
         }
         [..] => Err(named.error(format!("its format may be any of {}; name one", names(&found)))),
     }
+}
+
+fn names_format(source: &Source) -> bool {
+    ALL.iter().any(|format| format.name == source.format)
+}
+
+/// Returns the path that a text names, or else the paths between its commas; `None` if one of them does not exist.
+fn existing_paths(text: &str) -> Option<Vec<PathBuf>> {
+    let whole = input::path(text);
+    let paths =
+        if whole.exists() { vec![whole] } else { text.split(',').map(input::path).collect() };
+    paths.iter().all(|path| path.exists()).then_some(paths)
+}
+
+/// Takes what looks like options for a part of the path, as in `week --at work.csv`, if only then the path exists.
+fn with_whole_path(source: Source) -> Source {
+    let exists = |source: &Source| match (&source.path, names_format(source)) {
+        (None, true) => true,
+        (Some(path), true) => existing_paths(path).is_some(),
+        (_, false) => existing_paths(&source.name).is_some(),
+    };
+    let given = &source.given;
+    let ends = option_starts(given);
+    if ends.is_empty() || exists(&source) {
+        return source;
+    }
+    let longer = ends
+        .into_iter()
+        .chain([given.len()])
+        .map(|end| Source::new(&(escape(&given[..end]) + &given[end..])))
+        .find(exists);
+    longer.unwrap_or(source)
 }
 
 /// Whether a file has the content of a trace of any format, which need not be complete or free of errors.
@@ -89,10 +136,9 @@ pub fn looks_like_trace(path: &Path) -> bool {
 }
 
 /// Says which format a trace was read as, if that was recognised by its content or decides what columns mean.
-pub(crate) fn tell_format(doctor: &mut Doctor, given: &str, recognised: &str) {
-    let named = Source::new(recognised);
-    if let (Ok(format), Some(path)) = (formats::of(&named), named.path)
-        && (given != recognised || format.is_job_table)
+pub(crate) fn tell_format(doctor: &mut Doctor, source: &Source) {
+    if let (Ok(format), Some(path)) = (formats::of(source), &source.path)
+        && (source.is_detected || format.is_job_table)
         // A generated workload has no file that could have been read in another way.
         && format.name != crate::generated::FORMAT.name
     {

@@ -74,7 +74,7 @@ pub(crate) fn history(
         if services.is_empty() {
             return Err(source.error(note));
         }
-        reader.examiner.tell(source.format, note);
+        reader.examiner.tell(&source.format, note);
     }
 
     let mut submissions = Submissions::new(reader.options);
@@ -119,7 +119,7 @@ pub(crate) fn history(
         curves.add(steps.collect(), &[TaskRange::whole_job(number)]);
     }
 
-    let mut history = submissions.finish(source.given)?;
+    let mut history = submissions.finish(&source.given)?;
     history.usage = Some(Usage::of_curves(curves).into());
     history.log.services = numbers.into();
     Ok(history)

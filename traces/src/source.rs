@@ -7,33 +7,85 @@ use traces_model::error::TraceError;
 use traces_tables::input;
 use traces_tables::mapped::{Choice, TableOptions};
 
-use crate::reading::Reading;
+use crate::reading::{Reading, unescape};
 
-/// A source, split into its parts.
+/// The formats that make a trace of another one, and are written `FORMAT:ARGUMENTS:TRACE`.
+const DERIVED_FORMATS: [&str; 2] = ["part", "scaled"];
+/// The maximum number of such formats in one name. Our own limit.
+const DEPTH_MAX: usize = 100;
+
+/// The name of a trace, parsed. Each public function parses its argument, and passes this on.
 #[derive(Clone, Debug)]
-pub(crate) struct Source<'a> {
-    pub(crate) given: &'a str,
-    /// The source without its options.
-    pub(crate) name: &'a str,
+pub(crate) struct Source {
+    /// The whole text, with the options.
+    pub(crate) given: String,
+    /// The text without the options.
+    pub(crate) name: String,
     pub(crate) reading: Reading,
     /// The parts of `--columns` that are about tables beside the trace. `reading` has the others.
     pub(crate) side_columns: Vec<String>,
-    pub(crate) format: &'a str,
+    pub(crate) format: String,
     /// `None` if the source has no colon, as that of a bundled trace.
-    pub(crate) path: Option<&'a str>,
+    pub(crate) path: Option<String>,
+    pub(crate) derivation: Option<Derivation>,
+    /// Whether the user named no format, and the content of the path told it.
+    pub(crate) is_detected: bool,
 }
 
-impl<'a> Source<'a> {
-    pub(crate) fn new(given: &'a str) -> Self {
+/// How a trace is made of another one.
+#[derive(Clone, Debug)]
+pub(crate) struct Derivation {
+    /// What stands between the format and the other trace.
+    pub(crate) arguments: String,
+    /// The other trace, which gets all options.
+    pub(crate) of: Box<Source>,
+}
+
+impl Source {
+    pub(crate) fn new(given: &str) -> Self {
+        Self::at_depth(given, 0)
+    }
+
+    fn at_depth(given: &str, depth: usize) -> Self {
         let (name, mut reading) = Reading::split(given);
-        let side_columns = reading.take_side_columns();
-        let (format, path) = name.split_once(':').map_or((name, None), |it| (it.0, Some(it.1)));
-        Self { given, name, reading, side_columns, format, path }
+        let name = unescape(name);
+        let (format, path) =
+            name.split_once(':').map_or((&*name, None), |(format, path)| (format, Some(path)));
+        let is_derived = DERIVED_FORMATS.contains(&format) && path.is_some() && depth < DEPTH_MAX;
+        let parts = is_derived.then(|| given[format.len() + 1..].split_once(':')).flatten();
+        let derivation = parts.map(|(arguments, of)| Derivation {
+            arguments: arguments.to_owned(),
+            of: Box::new(Self::at_depth(of, depth + 1)),
+        });
+        Self {
+            given: given.to_owned(),
+            side_columns: reading.take_side_columns(),
+            reading,
+            format: format.to_owned(),
+            path: path.map(str::to_owned),
+            name,
+            derivation,
+            is_detected: false,
+        }
+    }
+
+    /// Returns the same trace without `--catalogue`.
+    pub(crate) fn without_catalogue(&self) -> Self {
+        let (name, reading) = Reading::split(&self.given);
+        let given = Reading { catalogue: None, ..reading }.join(name);
+        Self { is_detected: self.is_detected, ..Self::new(&given) }
+    }
+
+    fn is_bundled(&self) -> bool {
+        match &self.derivation {
+            Some(derivation) => derivation.of.is_bundled(),
+            None => matches!(&*self.name, "google-2011-t0" | "google-2011-4h"),
+        }
     }
 
     /// Returns the error for this source.
     pub(crate) fn error(&self, problem: impl Into<String>) -> TraceError {
-        TraceError::BadSource { given: self.given.to_owned(), problem: problem.into() }
+        TraceError::BadSource { given: self.given.clone(), problem: problem.into() }
     }
 
     /// Returns the parts of `--columns` about the trace's own tables, which have to name one of the `known` fields.
@@ -49,7 +101,7 @@ impl<'a> Source<'a> {
 
     /// Returns the path, which stands for `what`: `DIR` or `FILE`.
     pub(crate) fn path(&self, what: &str) -> Result<PathBuf, TraceError> {
-        let path = self.path.filter(|path| !path.is_empty());
+        let path = self.path.as_deref().filter(|path| !path.is_empty());
         path.map(input::path).ok_or_else(|| self.error(format!("write `{}:{what}`", self.format)))
     }
 
@@ -66,7 +118,8 @@ impl<'a> Source<'a> {
     /// Returns the paths of `[MACHINES,]JOBS`. A comma may also be in the name of a file.
     pub(crate) fn machines_and_jobs(&self) -> Result<(Option<PathBuf>, PathBuf), TraceError> {
         let whole = self.path("[MACHINES,]JOBS")?;
-        match self.path.and_then(|path| path.split_once(',')).filter(|_| !whole.exists()) {
+        match self.path.as_deref().and_then(|path| path.split_once(',')).filter(|_| !whole.exists())
+        {
             Some(("-", "-")) => Err(self.error("standard input is one table, not both")),
             Some((machines, jobs)) => Ok((Some(input::path(machines)), input::path(jobs))),
             None => Ok((None, whole)),
@@ -77,6 +130,7 @@ impl<'a> Source<'a> {
     pub(crate) fn lists(&self) -> Result<Lists, TraceError> {
         let (nodes, pods) = self
             .path
+            .as_deref()
             .and_then(|path| path.split_once(','))
             .filter(|(nodes, pods)| !nodes.is_empty() && !pods.is_empty())
             .ok_or_else(|| self.error("write `openb:NODES,PODS`"))?;
@@ -97,11 +151,7 @@ pub fn table_options(trace: &str, read: ReadOptions) -> TableOptions {
 /// are documented beside them, so programs need not report them.
 #[must_use]
 pub fn is_bundled(source: &str) -> bool {
-    let made_of = ["scaled:", "part:"].iter().find_map(|format| source.strip_prefix(format));
-    match made_of.and_then(|made_of| made_of.split_once(':')) {
-        Some((_, of)) => is_bundled(of),
-        None => matches!(Source::new(source).name, "google-2011-t0" | "google-2011-4h"),
-    }
+    Source::new(source).is_bundled()
 }
 
 /// The paths of a node list and a pod list.

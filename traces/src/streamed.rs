@@ -17,7 +17,7 @@ use crate::formats;
 use crate::google_2011::stored::{self, EventWriter};
 use crate::google_2011::{self, Spool, Spooled, Tables};
 use crate::source::Source;
-use crate::traits::{has_rows, traits};
+use crate::traits::{source_has_rows, traits_of};
 
 /// What a stream of events leaves.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub fn follow(
     each: &mut dyn FnMut(&Event) -> ControlFlow<()>,
 ) -> Result<Doctor, TraceError> {
     let mut examiner = Examiner::new(options);
-    let tables = events_of(source, &mut examiner)?;
+    let tables = events_of(&Source::new(source), &mut examiner)?;
     let mut hash = InputHash::default();
     google_2011::follow(&tables, &mut examiner, &mut hash, &mut |event, _| Ok(each(&event)))?;
     Ok(examiner.finish())
@@ -71,8 +71,8 @@ pub fn follow_until(
     until_us: TimeUs,
     each: &mut dyn FnMut(&Event),
 ) -> Result<Followed, TraceError> {
-    let (cache, variant) =
-        (Cache::of(&Source::new(source), options)?, format!("events {until_us}"));
+    let source = &Source::new(source);
+    let (cache, variant) = (Cache::of(source, options)?, format!("events {until_us}"));
     let followed = |(kinship, ParsedDoctor(doctor), is_cut)| Followed { kinship, doctor, is_cut };
     if let Some((value, files)) = cache.get_with_files(&variant) {
         let repeated = stored::repeat(files.open(0), each);
@@ -124,14 +124,17 @@ pub fn spool(
     of: HistoryOptions,
 ) -> Result<Option<(Spool, History)>, TraceError> {
     let named = Source::new(source);
-    if named.format != "google-2011" || !has_rows(source) || traits(source).has_workload_file {
+    if named.format != "google-2011"
+        || !source_has_rows(&named)
+        || traits_of(&named).has_workload_file
+    {
         return Ok(None);
     }
     spool_tables(&named, options, of)
 }
 
 fn spool_tables(
-    source: &Source<'_>,
+    source: &Source,
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<Option<(Spool, History)>, TraceError> {
@@ -143,28 +146,27 @@ fn spool_tables(
         let tables = Tables::of(source, &mut reader.examiner)?;
         let (spooled, files) = Spooled::read(&tables, &mut reader, last_us)?;
         let said = "it lasts more than a day, so it is replayed in stretches";
-        reader.examiner.tell(source.name, said.to_owned());
+        reader.examiner.tell(&source.name, said.to_owned());
         Ok(((spooled, ParsedDoctor(reader.examiner.finish()), reader.hash.finish()), files))
     };
     let (cache, variant) = (Cache::of(source, options)?, format!("spool {of:?}"));
     let cached = cache.get_with_files(&variant);
     let ((spooled, ParsedDoctor(doctor), sha256), files) =
         cached.map_or_else(|| cache.fill_with_files(parse, |_, _| Some(variant)), Ok)?;
-    let (spool, mut first) = Spool::new(spooled, files, source.given)?;
+    let (spool, mut first) = Spool::new(spooled, files, &source.given)?;
     first.doctor = doctor;
     first.sha256 = sha256;
     Ok(Some((spool, first)))
 }
 
 /// Returns the tables of a trace that says where its tasks ran.
-fn events_of(source: &str, examiner: &mut Examiner) -> Result<Tables, TraceError> {
-    let named = Source::new(source);
-    if !has_rows(source) {
+fn events_of(named: &Source, examiner: &mut Examiner) -> Result<Tables, TraceError> {
+    if !source_has_rows(named) {
         return Err(named.error(
             "it does not say where its tasks ran; these do: `google-2011-4h`, which is bundled, and \
              `google-2011:DIR`",
         ));
     }
-    formats::of(&named)?;
-    Tables::of(&named, examiner)
+    formats::of(named)?;
+    Tables::of(named, examiner)
 }

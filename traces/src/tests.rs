@@ -8,7 +8,7 @@ use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
-use crate::{follow, load};
+use crate::{Reading, follow, load, recognise};
 
 #[test]
 fn the_error_for_a_wrong_source_says_what_to_write() {
@@ -32,6 +32,52 @@ fn the_error_for_a_wrong_source_says_what_to_write() {
     check("openb:,b", r#"trace "openb:,b": write `openb:NODES,PODS`"#);
     check("cell:/no/such/folder", "/no/such/folder: cannot read: ");
     check("swf:x", r#"trace "swf:x": its jobs come one after another"#);
+}
+
+#[test]
+fn a_file_whose_name_looks_like_options_is_read() {
+    let jobs = b"id,submit,duration,cpu\na,0,60,1\nb,30,60,1\n";
+    let machines = b"name,cpu\nm1,4\nm2,4\nm3,4\n";
+    let types = b"type,cpu,max\nsmall,4,5\n";
+    let folder = folder_with(&[
+        ("week --at work.csv", jobs),
+        ("racks --for", machines),
+        ("types --from aws.csv", types),
+    ]);
+    let in_folder = |source: &str| source.replace("DIR", folder.path().to_str().unwrap());
+    let check = |source: &str, machine_count: usize| {
+        let history =
+            crate::history(&in_folder(source), STRICT, HistoryOptions::default()).unwrap();
+        assert_eq!(
+            (history.cell.machines.len(), history.lives.len()),
+            (machine_count, 2),
+            "{source}"
+        );
+        // Reports store this name, so it must not need the files to be split correctly.
+        assert_eq!(Reading::split(&history.source).1.at, None, "{}", history.source);
+        assert_eq!(recognise(&history.source).unwrap(), history.source);
+    };
+
+    check("DIR/week --at work.csv --cluster 2:cpu=4", 2);
+    check("jobs:DIR/week --at work.csv --cluster 2:cpu=4", 2);
+    check(r"jobs:DIR/week \--at work.csv --cluster 2:cpu=4", 2);
+    check("jobs:DIR/racks --for,DIR/week --at work.csv", 3);
+    check("part:4:DIR/week --at work.csv --cluster 4:cpu=4", 4);
+    let reading =
+        Reading { catalogue: Some(in_folder("DIR/types --from aws.csv")), ..Reading::default() };
+    check(&reading.join("DIR/week --at work.csv"), 5);
+
+    let moment = in_folder("scaled:2:DIR/week --at work.csv --cluster 1:cpu=4 --at 10s");
+    assert_eq!(load(&moment, STRICT).unwrap().cell.jobs.len(), 2);
+}
+
+#[test]
+fn options_stay_options_if_the_shorter_path_exists() {
+    let jobs = b"id,submit,duration,cpu\na,0,60,1\nb,30,60,1\n";
+    let folder = folder_with(&[("log", jobs), ("log --at peak", b"something else")]);
+    let source = format!("jobs:{}/log --at peak --cluster 1:cpu=4", folder.path().display());
+
+    assert_eq!(load(&source, STRICT).unwrap().cell.jobs.len(), 2);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::format::Format;
 use crate::google_2011::workload_file;
 use crate::reading::Reading;
-use crate::recognise::recognise;
+use crate::recognise::resolve;
 use crate::source::Source;
 use crate::{formats, manifests, part};
 
@@ -29,12 +29,15 @@ pub struct Traits {
 /// Returns the traits of a source, or of the trace that it is a part of. One that cannot be read has none.
 #[must_use]
 pub fn traits(source: &str) -> Traits {
-    let source = &*recognise(source).unwrap_or_default();
-    if let Some(part) = part::Wish::read(source) {
-        return part.map_or(Traits::default(), |part| traits(part.of));
+    resolve(Source::new(source)).map_or_else(|_| Traits::default(), |source| traits_of(&source))
+}
+
+/// Does the work of [`traits`] for a source whose format is known.
+pub(crate) fn traits_of(named: &Source) -> Traits {
+    if let Some(part) = part::Wish::read(named) {
+        return part.map_or(Traits::default(), |part| traits_of(part.of));
     }
-    let named = Source::new(source);
-    if let Ok(Some(header)) = workload_file::Header::of_source(&named) {
+    if let Ok(Some(header)) = workload_file::Header::of_source(named) {
         let workload_file::Header { is_google_2011, is_job_table, .. } = header;
         return Traits {
             is_google_2011,
@@ -45,13 +48,13 @@ pub fn traits(source: &str) -> Traits {
             is_kube_recording: false,
         };
     }
-    let is_google_2011 = matches!(named.format, "google-2011" | "google-2011-4h");
+    let is_google_2011 = matches!(&*named.format, "google-2011" | "google-2011-4h");
     let is_kube_recording = named.format == manifests::recording::FORMAT.name;
     let is_google = is_google_2011 || named.format == "google-2019";
     Traits {
         is_google_2011,
-        is_job_table: formats::of(&named).is_ok_and(|it| it.is_job_table),
-        is_job_log: formats::of(&named).is_ok_and(Format::is_log),
+        is_job_table: formats::of(named).is_ok_and(|it| it.is_job_table),
+        is_job_log: formats::of(named).is_ok_and(Format::is_log),
         has_decisions: (is_kube_recording || is_google && named.reading.catalogue.is_none())
             && named.reading.from.is_none(),
         has_workload_file: false,
@@ -62,9 +65,13 @@ pub fn traits(source: &str) -> Traits {
 /// Returns whether a trace says where its tasks ran, so that [`follow`](crate::follow) can read it.
 #[must_use]
 pub fn has_rows(source: &str) -> bool {
-    let Source { format, reading, .. } = Source::new(source);
-    matches!(format, "google-2011" | "google-2011-4h")
-        && Reading { tables: false, ..reading } == Reading::default()
+    source_has_rows(&Source::new(source))
+}
+
+/// Does the work of [`has_rows`] for a name that is parsed.
+pub(crate) fn source_has_rows(source: &Source) -> bool {
+    matches!(&*source.format, "google-2011" | "google-2011-4h")
+        && Reading { tables: false, ..source.reading.clone() } == Reading::default()
 }
 
 /// Returns whether a source is made of Google's tables of 2011, or of a part of them.

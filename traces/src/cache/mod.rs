@@ -53,10 +53,10 @@ pub(crate) struct Cache {
 
 impl Cache {
     /// Returns the entries of a source. Windows and moments are cut out later, so they share them.
-    pub(crate) fn of(source: &Source<'_>, options: ReadOptions) -> Result<Self, TraceError> {
+    pub(crate) fn of(source: &Source, options: ReadOptions) -> Result<Self, TraceError> {
         let reading = Reading { from: None, length: None, at: None, ..source.reading.clone() };
         // A study may read stored copies instead of the files that the source names.
-        let tables = source.path.into_iter().flat_map(|paths| paths.split(','));
+        let tables = source.path.as_deref().into_iter().flat_map(|paths| paths.split(','));
         let others = [&reading.catalogue, &reading.slurm_conf].into_iter().flatten();
         let files: Vec<PathBuf> =
             tables.chain(others.map(String::as_str)).map(input::path).collect();
@@ -64,7 +64,8 @@ impl Cache {
             "{:?} {reading:?} {options:?} {files:?} {:?}",
             source.name, source.side_columns
         );
-        Self::new(&key, source.path.map(input::path)).map_err(|problem| source.error(problem))
+        Self::new(&key, source.path.as_deref().map(input::path))
+            .map_err(|problem| source.error(problem))
     }
 
     /// Returns the entries of one file of a trace.

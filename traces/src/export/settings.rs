@@ -8,7 +8,7 @@ use traces_tables::input::InputFile;
 
 use crate::google_2019::settings::ExportSettings;
 use crate::part;
-use crate::recognise::recognise;
+use crate::recognise::resolve;
 use crate::source::Source;
 
 impl ExportSettings {
@@ -17,14 +17,16 @@ impl ExportSettings {
     /// # Errors
     /// If the file cannot be read.
     pub fn of(source: &str) -> Result<Option<Self>, TraceError> {
-        let source = &*recognise(source).unwrap_or_default();
-        if let Some(part) = part::Wish::read(source) {
-            return part.map_or(Ok(None), |part| Self::of(part.of));
+        resolve(Source::new(source)).map_or(Ok(None), |source| Self::of_source(&source))
+    }
+
+    fn of_source(named: &Source) -> Result<Option<Self>, TraceError> {
+        if let Some(part) = part::Wish::read(named) {
+            return part.map_or(Ok(None), |part| Self::of_source(part.of));
         }
-        let named = Source::new(source);
         let folder = (named.format == "google-2019").then(|| named.folder().ok()).flatten();
         let path = folder.map(|it| it.join(Self::FILE)).filter(|it| it.is_file());
-        path.map(|path| Self::parse(&InputFile::read(&path)?, &named)).transpose()
+        path.map(|path| Self::parse(&InputFile::read(&path)?, named)).transpose()
     }
 
     pub(super) fn write(&self, folder: &Path) -> io::Result<()> {

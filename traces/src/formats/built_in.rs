@@ -37,7 +37,7 @@ pub(super) const GOOGLE_2011: Format = Format {
         let Reader { source, options, examiner, hash, parents, .. } = reader;
         let tables = Tables::of(source, examiner)?;
         let (history, of_children) =
-            google_2011::history(source.given, &tables, *options, examiner, hash)?;
+            google_2011::history(&source.given, &tables, *options, examiner, hash)?;
         *parents = Parents::Followed(of_children);
         Ok(history)
     }),
@@ -71,7 +71,7 @@ pub(super) const OPENB: Format = Format {
         let cluster = openb::cluster(reader)?;
         let Reader { source, options, examiner, hash, parents, .. } = reader;
         *parents = Parents::None;
-        openb::history(source.given, &source.lists()?, cluster, *options, examiner, hash)
+        openb::history(&source.given, &source.lists()?, cluster, *options, examiner, hash)
     }),
     takes: [true, false],
     recognises: |it| it.has_columns(&["cpu_milli", "num_gpu", "gpu_milli"]),
@@ -142,7 +142,7 @@ pub(super) const SWF: Format = Format {
 pub(super) const ALIBABA_2017: Format = Format {
     history: Some(|Reader { source, options, examiner, hash, parents, .. }| {
         *parents = Parents::None;
-        alibaba_2017::history(source.given, &source.folder()?, *options, examiner, hash)
+        alibaba_2017::history(&source.given, &source.folder()?, *options, examiner, hash)
     }),
     recognises: |it| it.has_entry("server_event"),
     ..Format::new(

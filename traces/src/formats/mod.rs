@@ -86,7 +86,7 @@ impl Format {
 }
 
 /// Returns the format of a source, which has to take the source's options.
-pub(crate) fn of(source: &Source<'_>) -> Result<&'static Format, TraceError> {
+pub(crate) fn of(source: &Source) -> Result<&'static Format, TraceError> {
     if let Some(error) = not_found::public_trace(source) {
         return Err(error);
     }

@@ -33,7 +33,7 @@ pub const PUBLIC_NAMES: &[PublicName] = &[
 ];
 
 /// Says how to get the files, if a source is only the name of a public trace.
-pub(crate) fn public_trace(source: &Source<'_>) -> Option<TraceError> {
+pub(crate) fn public_trace(source: &Source) -> Option<TraceError> {
     let PublicName { name, format, is_downloadable } =
         PUBLIC_NAMES.iter().find(|public| public.name == source.name)?;
     let how = if *is_downloadable {
@@ -44,14 +44,14 @@ pub(crate) fn public_trace(source: &Source<'_>) -> Option<TraceError> {
     let problem = format!(
         "this public trace is not bundled; {how}, and prints the `--trace {format}:…` that reads them"
     );
-    Some(TraceError::BadSource { given: source.name.to_owned(), problem })
+    Some(TraceError::BadSource { given: source.name.clone(), problem })
 }
 
 /// Returns the error for a source that does not begin with the name of a format.
-pub(crate) fn without_format(source: &Source<'_>) -> TraceError {
+pub(crate) fn without_format(source: &Source) -> TraceError {
     let looks_like_path = source.format.contains(['/', '.']);
     let could_be_path = looks_like_path || source.path.is_none() && !source.name.is_empty();
-    match Path::new(source.name).metadata() {
+    match Path::new(&source.name).metadata() {
         Err(error) if could_be_path => {
             let hint = if looks_like_path {
                 ""
@@ -59,15 +59,15 @@ pub(crate) fn without_format(source: &Source<'_>) -> TraceError {
                 "; the bundled traces are google-2011-4h and google-2011-t0, and --help lists the formats"
             };
             let problem = format!("cannot read: {error}{hint}");
-            TraceError::Unreadable { file: source.name.to_owned(), problem }
+            TraceError::Unreadable { file: source.name.clone(), problem }
         }
         Ok(_) | Err(_) => unknown_format(source),
     }
 }
 
 /// Returns the error that lists all formats.
-pub(crate) fn unknown_format(source: &Source<'_>) -> TraceError {
-    TraceError::unknown_format(source.given, crate::formats::ALL.iter().map(|format| format.name))
+pub(crate) fn unknown_format(source: &Source) -> TraceError {
+    TraceError::unknown_format(&source.given, crate::formats::ALL.iter().map(|format| format.name))
 }
 
 #[cfg(test)]

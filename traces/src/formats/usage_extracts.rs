@@ -63,8 +63,10 @@ struct Name {
 }
 
 impl Name {
-    fn of(source: &Source<'_>) -> Result<Self, TraceError> {
-        let Some((folder, seed)) = source.path.and_then(|path| path.rsplit_once(",seed=")) else {
+    fn of(source: &Source) -> Result<Self, TraceError> {
+        let Some((folder, seed)) =
+            source.path.as_deref().and_then(|path| path.rsplit_once(",seed="))
+        else {
             return Ok(Self { folder: source.folder()?, seed: 1 });
         };
         let seed = seed
@@ -182,7 +184,7 @@ fn google_services(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         jobs.len(),
         jobs.values().filter(|job| job.task_count > REPLICAS_MAX).count()
     );
-    reader.examiner.tell(reader.source.format, note);
+    reader.examiner.tell(&reader.source.format, note);
 
     let service = |(id, job): (u64, GoogleJob)| {
         let cpu = job.usage_of_a_task(&job.cpu, GOOGLE_MILLI_CPU);

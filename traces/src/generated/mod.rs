@@ -186,7 +186,7 @@ fn batches(kind: &Kind, class: &'static Class, scale: f64, draws: &mut Draws) ->
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let source = reader.source;
     let Wanted { generator, seed, scale } =
-        parse(source.path.unwrap_or_default()).map_err(|it| source.error(it))?;
+        parse(source.path.as_deref().unwrap_or_default()).map_err(|it| source.error(it))?;
     // The tables are the input, so that a change to them shows when a result is verified.
     let tables = generator.tables();
     reader.hash.add(
@@ -274,7 +274,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         submissions
             .push_job(Job { spread: class.per_machine.map(rule).into_iter().collect(), ..job });
     }
-    let mut history = submissions.finish(source.given)?;
+    let mut history = submissions.finish(&source.given)?;
     if kind.has_services() {
         history.log.services = Arc::new(history.lives.iter().map(|life| life.key.job).collect());
     }

@@ -85,7 +85,7 @@ pub(super) fn history(
         }
     };
 
-    let mut jobs = Jobs::new(reader.source.format.into(), true);
+    let mut jobs = Jobs::new(reader.source.format.as_str().into(), true);
     for width in &PARAMETERS.widths {
         for arrival_s in arrivals_s(width.per_day * scale, draws) {
             jobs.rows.push(job(width, arrival_s, draws));

@@ -44,7 +44,7 @@ enum Origin {
 
 impl Tables {
     /// Returns the tables of a source.
-    pub(crate) fn of(source: &Source<'_>, examiner: &mut Examiner) -> Result<Self, TraceError> {
+    pub(crate) fn of(source: &Source, examiner: &mut Examiner) -> Result<Self, TraceError> {
         if source.format == "google-2011-4h" {
             Ok(Self::bundled())
         } else {

@@ -97,7 +97,7 @@ impl Header {
     }
 
     /// Returns the header of a source that is read with its workload.
-    pub(crate) fn of_source(source: &Source<'_>) -> Result<Option<Self>, TraceError> {
+    pub(crate) fn of_source(source: &Source) -> Result<Option<Self>, TraceError> {
         match source.format == "google-2011" && !source.reading.tables {
             true => Self::of(&source.folder()?),
             false => Ok(None),
@@ -433,7 +433,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<Option<History>, TraceE
         serde_json::from_str::<Option<Stored>>(text.split_once('\n').unwrap_or_default().1);
     let Some(stored) = stored.map_err(|error| wrong(error.to_string()))? else { return Ok(None) };
     let mut history = stored
-        .history(reader.source.given)
+        .history(&reader.source.given)
         .ok_or_else(|| wrong("a number is out of range".into()))?;
     (history.gangs, history.holds_never_ran) = (header.gangs, header.holds_never_ran);
     history.generator = header.generator;

@@ -156,10 +156,10 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         }
     }
     drop(events);
-    let mut history = builder.finish(source.given, end_us);
+    let mut history = builder.finish(&source.given, end_us);
     if history.lives.is_empty() || history.cell.machines.is_empty() {
         let what = if history.lives.is_empty() { "job" } else { "machine" };
-        return Err(TraceError::Empty { given: source.given.to_owned(), what });
+        return Err(TraceError::Empty { given: source.given.clone(), what });
     }
     let lacked = add_rules(&mut history, &rows, reader);
     let details: BTreeMap<String, _> =
@@ -241,7 +241,7 @@ fn add_rules(history: &mut History, rows: &Rows, reader: &mut Reader<'_>) -> BTr
         let mut rules = Rules { spread: spread.collect(), ..Rules::default() };
         let constraints = rows.constraints.get(&id).map_or(&[][..], Vec::as_slice);
         if rows.attributes.is_empty() && !constraints.is_empty() {
-            let place = Place { file: reader.source.name.into(), line: 1 };
+            let place = Place { file: reader.source.name.as_str().into(), line: 1 };
             let jobs =
                 "jobs whose constraints are left out, because `machine_attributes` is not there";
             reader.examiner.remark(FindingKind::MissingTable, jobs, &place, || format!("job {id}"));

@@ -34,7 +34,7 @@ impl ExportSettings {
         Self { version: VERSION, options, caveats: Vec::new(), slurm: None }
     }
 
-    pub(crate) fn parse(file: &InputFile, source: &Source<'_>) -> Result<Self, TraceError> {
+    pub(crate) fn parse(file: &InputFile, source: &Source) -> Result<Self, TraceError> {
         let wrong = |problem: String| source.error(format!("{}: {problem}", Self::FILE));
         let text = file.whole_text()?;
         let version =

@@ -326,7 +326,7 @@ pub(crate) fn build(
     let dependencies = dependencies.map(|(at, before)| {
         (id(at), before.into_iter().map(id).filter(|&it| it != id(at)).collect())
     });
-    let mut history = submissions.finish(reader.source.given)?;
+    let mut history = submissions.finish(&reader.source.given)?;
     history.gangs = has_gangs;
     history.log = log;
     history.log.services = services.into();

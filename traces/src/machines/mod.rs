@@ -131,7 +131,7 @@ impl<'a> Partitions<'a> {
     }
 }
 
-pub(crate) fn missing(source: &Source<'_>) -> TraceError {
+pub(crate) fn missing(source: &Source) -> TraceError {
     source.error("it has no machines: state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8")
 }
 

@@ -25,7 +25,7 @@ fn read(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let file = reader.read(&reader.source.path("FILE")?)?;
     let Text { bytes, broken_off } = file.text()?;
     let text =
-        RecordingText { source: reader.source.given, file: file.label.clone(), bytes, broken_off };
+        RecordingText { source: &reader.source.given, file: file.label.clone(), bytes, broken_off };
     let mut history = recording::history(text, &mut reader.examiner)?;
     history.end_at(history.end_us.min(reader.options.until_us));
     Ok(history)

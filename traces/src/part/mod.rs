@@ -13,7 +13,7 @@ use cell::{Cell, Host, Job, Machine, MachineId, Task, TaskState};
 use traces_model::error::TraceError;
 
 use crate::scaled::scatter;
-use crate::source::Source;
+use crate::source::{Derivation, Source};
 use crate::trace::Trace;
 
 pub(crate) use over_time::draw as draw_over_time;
@@ -23,32 +23,34 @@ pub(crate) use over_time::draw as draw_over_time;
 pub(crate) struct Wish<'a> {
     pub(crate) machine_count: usize,
     pub(crate) seed: u64,
-    pub(crate) of: &'a str,
+    pub(crate) of: &'a Source,
 }
 
 impl<'a> Wish<'a> {
     /// Reads the source `part:N[,seed=S]:TRACE`; `None` if it is another one.
-    pub(crate) fn read(source: &'a str) -> Option<Result<Self, TraceError>> {
-        let text = source.strip_prefix("part:")?;
+    pub(crate) fn read(source: &'a Source) -> Option<Result<Self, TraceError>> {
+        if source.format != "part" || source.path.is_none() {
+            return None;
+        }
         let read = || {
-            let (drawn, of) = text.split_once(':')?;
+            let Derivation { arguments: drawn, of } = source.derivation.as_ref()?;
             let (count, seed) = drawn.split_once(",seed=").unwrap_or((drawn, "0"));
             Some(Self { machine_count: count.parse().ok()?, seed: seed.parse().ok()?, of })
         };
         Some(read().ok_or_else(|| {
-            Source::new(source).error(
+            source.error(
                 "write `part:N:TRACE` or `part:N,seed=S:TRACE`, such as `part:200:google-2011-t0`",
             )
         }))
     }
 
     /// Checks that the cell has so many machines.
-    pub(crate) fn check(&self, source: &str, machines: &[Machine]) -> Result<(), TraceError> {
+    pub(crate) fn check(&self, source: &Source, machines: &[Machine]) -> Result<(), TraceError> {
         let have = records_by_name(machines).len();
         if (1..=have).contains(&self.machine_count) {
             return Ok(());
         }
-        Err(Source::new(source).error(format!("N is not in 1..={have}")))
+        Err(source.error(format!("N is not in 1..={have}")))
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    pub(super) fn of(source: &Source<'_>) -> Result<Self, TraceError> {
+    pub(super) fn of(source: &Source) -> Result<Self, TraceError> {
         let mut asked = Self::default();
         for Choice { field, column, unit } in source.choices(&["ram", "job-ram", "partition"])? {
             let wrong =
@@ -45,11 +45,7 @@ impl Asked {
         Ok(asked)
     }
 
-    pub(super) fn check(
-        &self,
-        source: &Source<'_>,
-        machines: &[Machine],
-    ) -> Result<(), TraceError> {
+    pub(super) fn check(&self, source: &Source, machines: &[Machine]) -> Result<(), TraceError> {
         if self.memory.is_some() && machines.iter().all(|it| it.capacity.ram.0 == 0) {
             return Err(source
                 .error("a log does not state its nodes' memory: add --cluster 16:cpu=8,ram=32Gi"));

@@ -121,7 +121,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let file = reader.read(&source.path("FILE")?)?;
     let text = file.text()?;
     if text.bytes.trim_ascii().is_empty() && text.broken_off.is_none() {
-        return Err(TraceError::Empty { given: source.given.to_owned(), what: "job" });
+        return Err(TraceError::Empty { given: source.given.clone(), what: "job" });
     }
     let asked = Asked::of(source)?;
     let mut machines = match of_cluster(reader)? {
@@ -175,7 +175,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         }
     }
     machines.into_iter().for_each(|machine| log.submissions.add_machine(machine, 0));
-    let mut history = log.submissions.finish(source.given)?;
+    let mut history = log.submissions.finish(&source.given)?;
     let said = history.log.set_starts(log.starts, log.ran_count);
     said.into_iter().for_each(|it| reader.examiner.tell(&file.label, it));
     history.gangs = true;

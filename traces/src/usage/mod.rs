@@ -11,12 +11,15 @@ use crate::source::Source;
 /// Returns the size in bytes of a trace that has a usage table of its own, which is read only on request.
 #[must_use]
 pub fn size_with_usage(source: &str) -> Option<u64> {
+    size_of_source(&Source::new(source))
+}
+
+fn size_of_source(source: &Source) -> Option<u64> {
     if let Some(part) = part::Wish::read(source) {
-        return size_with_usage(part.ok()?.of);
+        return size_of_source(part.ok()?.of);
     }
 
-    let source = Source::new(source);
-    let table = match source.format {
+    let table = match &*source.format {
         "google-2011" => "task_usage",
         "google-2019" => "instance_usage",
         "opendc" => "fragments",
