@@ -1,0 +1,86 @@
+//! Which resources the machines have, and what a job asks of them.
+
+use cell::{Machine, MilliCpu};
+use traces_model::error::TraceError;
+
+use crate::format::Reader;
+use crate::jobs::read::{JobRow, Jobs};
+use crate::jobs::span;
+use crate::machines::gigabytes::{self, Request};
+use crate::reading::Reading;
+
+/// The resources that some machine has. The others constrain no job.
+#[derive(Clone, Copy)]
+pub(super) struct Has {
+    pub(super) cpu: bool,
+    pub(super) ram: bool,
+    gpu: bool,
+}
+
+impl Has {
+    /// Returns what a job asks for. Without stated CPUs, it gets a core for each GPU or node.
+    pub(super) fn amounts(self, job: &JobRow) -> span::Amounts {
+        let by_gpus = if job.milli_gpu > 0 || !self.cpu {
+            job.milli_gpu
+        } else {
+            1000 * u64::from(job.nodes)
+        };
+        let cpu = job.milli_cpu.filter(|_| self.cpu).unwrap_or(by_gpus);
+        [cpu, job.ram.filter(|_| self.ram).unwrap_or(0), job.milli_gpu, job.disk]
+    }
+}
+
+/// Compares the machines with the jobs, and reports what does not match. Machines without CPUs get a core for each GPU.
+pub(super) fn compare(
+    reader: &mut Reader<'_>,
+    machines: &mut [Machine],
+    jobs: &Jobs,
+) -> Result<Has, TraceError> {
+    let has = Has {
+        cpu: machines.iter().any(|machine| machine.capacity.cpu.0 > 0),
+        ram: machines.iter().any(|machine| machine.capacity.ram.0 > 0),
+        gpu: machines.iter().any(|machine| machine.capacity.gpu_count > 0),
+    };
+    if !has.cpu && !has.gpu && !machines.is_empty() {
+        return Err(reader.source.error("its machines have neither CPUs nor GPUs"));
+    }
+
+    let mut tell = |note: String| reader.examiner.tell(&jobs.file, note);
+    if !has.cpu {
+        // Policies and metrics go by CPU first, so it stands in for the GPUs.
+        for machine in machines.iter_mut() {
+            machine.capacity.cpu = MilliCpu(u64::from(machine.capacity.gpu_count) * 1000);
+        }
+        tell("the machines state no CPUs, so each GPU counts as one core".into());
+    }
+    if !has.ram && jobs.rows.iter().any(|job| job.ram.is_some_and(|bytes| bytes > 0)) {
+        tell("the machines state no memory, so it does not constrain placement".into());
+    }
+    if has.gpu && jobs.rows.iter().all(|job| job.milli_gpu == 0) {
+        tell(format!("the machines have GPUs, but no job asks for one; {}", jobs.gpu_advice));
+    }
+    if let Some(warning) = near_misses(&reader.source.reading, machines, jobs) {
+        tell(warning);
+    }
+    Ok(has)
+}
+
+/// Returns the warning about jobs that miss a machine only because a GB is less than a GiB.
+fn near_misses(reading: &Reading, machines: &[Machine], jobs: &Jobs) -> Option<String> {
+    let remedy = if reading.catalogue.is_some() {
+        gigabytes::remedy_for("catalogue.")
+    } else if reading.cluster.is_empty() {
+        gigabytes::remedy_for("machine.")
+    } else {
+        "write Gi in --cluster".to_owned()
+    };
+    let requests = jobs.rows.iter().filter_map(|job| {
+        let nodes = u64::from(job.nodes.max(1));
+        Some(Request {
+            job: &job.name,
+            milli_cpu: job.milli_cpu.unwrap_or(0) / nodes,
+            bytes: job.ram? / nodes,
+        })
+    });
+    gigabytes::near_misses(machines.iter(), requests, &remedy)
+}
