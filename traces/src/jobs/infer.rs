@@ -13,9 +13,7 @@ use traces_model::submissions::{Run, TASK_COUNT_MAX};
 use traces_tables::rows::items;
 
 use super::read::{JobRow, Jobs};
-use crate::machines::{
-    COUNT_MAX, add_alike, add_node, divided, features, gpu_types, join_partition,
-};
+use crate::machines::{COUNT_MAX, add_alike, add_node, features, gpu_types, join_partition};
 
 /// GPUs of a node, where nothing else tells: those of the usual servers.
 const GPUS_OF_A_NODE: u64 = 8;
@@ -110,10 +108,13 @@ impl Inferred {
         }
         let needed =
             uses.peak().into_iter().zip(size).map(|(peak, size)| peak.div_ceil(size.max(1)));
-        let (parts, capacity) = divided(capacity(size));
         let mut machines = Vec::new();
-        let count = needed.fold(count, u64::max).saturating_mul(parts);
-        add_alike(&mut machines, count, &Machine { capacity, ..Machine::default() })?;
+        let count = needed.fold(count, u64::max);
+        add_alike(
+            &mut machines,
+            count,
+            &Machine { capacity: capacity(size), ..Machine::default() },
+        )?;
         Ok(Self { machines, by: "its largest job and its peak, since it names no nodes", is_least })
     }
 

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::doctor::Examiner;
-use traces_tables::rows::rounded;
 
 use super::read::Jobs;
 use super::span::{self, Amounts, CPU, DISK, GPU, RAM};
-use crate::machines::{COUNT_MAX, divided, gpu_types, scale_terms};
+use crate::machines::split::{self, scale_terms, shares};
+use crate::machines::{COUNT_MAX, gpu_types};
 
 /// For the size of each machine that is a part of a node, the size of the largest such node.
 pub(super) type WholeNodes = BTreeMap<Capacity, Capacity>;
@@ -65,21 +65,6 @@ fn demands(machines: &[Machine], jobs: &Jobs) -> BTreeMap<String, Demand> {
     by_type
 }
 
-/// Divides an amount by weights, in multiples of `step`, so that nothing is lost.
-fn shares(amount: u64, weights: &[f64], step: u64) -> Vec<u64> {
-    let total_weight: f64 = weights.iter().sum();
-    let (mut weight_so_far, mut given) = (0.0, 0);
-    let share = |weight: &f64| {
-        weight_so_far += weight;
-        let steps =
-            rounded(amount.div_ceil(step) as f64 * (weight_so_far / total_weight)).unsigned_abs();
-        let share = steps.saturating_mul(step).min(amount) - given;
-        given += share;
-        share
-    };
-    weights.iter().map(share).collect()
-}
-
 /// Divides a resource of a node among its GPU types. Each type gets room for its largest job if the node has enough for all.
 fn shares_of(node: &Machine, resource: usize, demands: &BTreeMap<String, Demand>) -> Vec<u64> {
     let amount = span::amounts(&node.capacity)[resource];
@@ -118,35 +103,21 @@ fn parts_of(node: &Machine, demands: &BTreeMap<String, Demand>) -> Vec<Machine> 
     gpu_types::counts(node).enumerate().map(part).collect()
 }
 
-/// Splits a part with more GPUs than a machine may have. Unlike [`divided`], this keeps the remainders.
-fn pieces_of(part: Machine) -> Vec<Machine> {
-    let (count, _) = divided(part.capacity.clone());
-    if count == 1 {
-        return vec![part];
+/// Splits a part with more GPUs than a machine may have, and numbers the pieces.
+fn numbered_pieces(part: &Machine) -> Vec<Machine> {
+    let mut pieces = split::pieces_of(part);
+    if pieces.len() > 1 {
+        for (position, piece) in pieces.iter_mut().enumerate() {
+            piece.name = format!("{}-{position}", part.name);
+        }
     }
-    let [cpu, ram, gpu, disk] = span::amounts(&part.capacity);
-    let gpu_counts = Vec::from_iter(
-        (0..count).map(|position| u32::try_from((gpu / 1000 + position) / count).unwrap_or(0)),
-    );
-    let weights = Vec::from_iter(gpu_counts.iter().copied().map(f64::from));
-    let [cpu, ram, disk] = [cpu, ram, part.capacity.disk.map_or(0, |_| disk)]
-        .map(|amount| shares(amount, &weights, 1));
-    let piece = |(position, gpu_count): (usize, u32)| {
-        let disk = part.capacity.disk.map(|_| Bytes(disk[position]));
-        let capacity =
-            Capacity { cpu: MilliCpu(cpu[position]), ram: Bytes(ram[position]), disk, gpu_count };
-        let mut piece =
-            Machine { name: format!("{}-{position}", part.name), capacity, ..part.clone() };
-        scale_terms(&mut piece, f64::from(gpu_count) / f64::from(part.capacity.gpu_count));
-        piece
-    };
-    gpu_counts.into_iter().enumerate().map(piece).collect()
+    pieces
 }
 
 /// A node as its table had it.
 struct Node {
     whole: Machine,
-    /// The number of equal machines that it was read as. A node with very many GPUs is [`divided`].
+    /// The number of machines that it was read as. A node with very many GPUs is split.
     machine_count: usize,
 }
 
@@ -156,32 +127,12 @@ impl Node {
         let first = &machines[0];
         let gpu_count =
             gpu_types::counts(first).try_fold(0_u32, |sum, (_, count)| sum.checked_add(count))?;
-        let (count, piece) = divided(Capacity { gpu_count, ..Capacity::default() });
-        let pieces = machines.get(..usize::try_from(count).ok()?)?;
-        let is_piece = |machine: &Machine| {
-            machine.capacity.gpu_count == piece.gpu_count && machine.attributes == first.attributes
-        };
-        if gpu_count == 0 || first.terms().is_for_rent || !pieces.iter().all(is_piece) {
-            return None;
-        }
-
-        let [cpu, ram, _, disk] =
-            span::amounts(&first.capacity).map(|amount| amount.saturating_mul(count));
-        // The pieces were rounded down from what were most likely whole cores and MiB.
-        let restored = |amount: u64, unit| {
-            amount
-                .checked_next_multiple_of(unit)
-                .filter(|whole| whole - amount < count)
-                .unwrap_or(amount)
-        };
-        let (cpu, ram) = (restored(cpu, 1000), restored(ram, 1 << 20));
-        let disk = first.capacity.disk.map(|_| Bytes(disk));
-        let mut whole = Machine {
-            capacity: Capacity { cpu: MilliCpu(cpu), ram: Bytes(ram), disk, gpu_count },
-            ..first.clone()
-        };
-        scale_terms(&mut whole, count as f64);
-        Some(Self { whole, machine_count: pieces.len() })
+        let pieces = machines.get(..split::piece_count(gpu_count) as usize)?;
+        let is_whole = pieces.iter().map(|piece| piece.capacity.gpu_count).sum::<u32>()
+            == gpu_count
+            && pieces.iter().all(|piece| piece.attributes == first.attributes);
+        (gpu_count > 0 && is_whole && !first.terms().is_for_rent)
+            .then(|| Self { whole: split::joined(pieces), machine_count: pieces.len() })
     }
 }
 
@@ -213,7 +164,7 @@ pub(super) fn divide(
         };
         let parts = parts_of(&whole, &demands);
         of_divided.get_or_insert_with(|| format!("{DIVIDED}, such as {}", described(&parts)));
-        for part in parts.into_iter().flat_map(pieces_of) {
+        for part in parts.iter().flat_map(numbered_pieces) {
             let largest = whole_nodes.entry(part.capacity.clone()).or_default();
             *largest = whole.capacity.clone().max(largest.clone());
             machines.push(part);

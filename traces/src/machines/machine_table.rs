@@ -20,8 +20,8 @@ use crate::job_fields::{self, BESIDE_JOBS};
 use crate::machines::offer::{self, Offer, add_spare};
 use crate::machines::slurm_conf::{self, listings};
 use crate::machines::{
-    COUNT_MAX, add_alike, add_node, divided, features, gpu_types, gpus_of_a_node, join_partition,
-    set_type, shrink_to_one_machine, summary,
+    COUNT_MAX, add_alike, add_node, features, gpu_types, gpus_of_a_node, join_partition, set_type,
+    split, summary,
 };
 
 pub(crate) const SCHEMA: Schema = Schema {
@@ -244,7 +244,7 @@ impl Inventory {
         }
 
         let (count_before, gpus) = (self.machines.len(), machine.capacity.gpu_count);
-        let (parts, part) = divided(machine.capacity.clone());
+        let piece_count = split::piece_count(gpus);
         if let Some(names) = names {
             machine.name.clear();
             // `sinfo` lists a node once for each of its partitions.
@@ -261,17 +261,22 @@ impl Inventory {
                 }
             }
         } else {
-            shrink_to_one_machine(&mut machine);
             let spare_count = most.map_or(0, |most| most - count);
-            add_alike(&mut self.machines, count.saturating_mul(parts), &machine)
-                .and_then(|()| {
-                    add_spare(&mut self.machines, spare_count.saturating_mul(parts), &machine)
-                })
+            add_alike(&mut self.machines, count, &machine)
+                .and_then(|()| add_spare(&mut self.machines, spare_count, &machine))
                 .map_err(|problem| wrong(most.map_or(COUNT, |_| MAX), &problem))?;
         }
-        if parts > 1 && self.machines.len() > count_before {
+        if piece_count > 1 && self.machines.len() > count_before {
             let rows = "nodes with more GPUs than a machine may have, divided into equal machines";
-            let detail = || format!("{gpus} GPUs become {parts} times {}", part.gpu_count);
+            let detail = || {
+                let each = gpus / piece_count;
+                let or_more = if gpus % piece_count == 0 {
+                    String::new()
+                } else {
+                    format!(" or {}", each + 1)
+                };
+                format!("{gpus} GPUs become {piece_count} times {each}{or_more}")
+            };
             examiner.remark(FindingKind::ClippedValue, rows, &records.place(), detail);
         }
         Ok(())
@@ -282,11 +287,10 @@ impl Inventory {
     }
 
     /// Adds a node, or gives a known node the partitions and features of this one. Returns whether anything was new.
-    fn add_named(&mut self, mut node: Machine, may_repeat: bool) -> Result<bool, String> {
+    fn add_named(&mut self, node: Machine, may_repeat: bool) -> Result<bool, String> {
         if let Some(positions) = self.positions_of.get(&node.name) {
             let known = &mut self.machines[positions.clone()];
-            shrink_to_one_machine(&mut node);
-            if !may_repeat || known[0].capacity != node.capacity {
+            if !may_repeat || split::joined(known).capacity != node.capacity {
                 return Err("is there twice".to_owned());
             }
             let count_before = known[0].attributes.len();

@@ -3,6 +3,7 @@
 //! - `cluster`: the option `--cluster`. `machine_table`: a table of machines. `catalogue`: a table of types for rent.
 //! - `slurm_conf`: Slurm's settings and nodes, and its listings of them. `gres`: its syntax for GPUs.
 //! - `features`, `gpu_types`, `offer`: what a machine has besides its size, and its price and other terms.
+//! - `split`: splits a node with more GPUs than a machine may have.
 //! - `gigabytes`: warns of jobs that miss a machine size only because a GB is less than a GiB.
 //!
 //! This file has what they share: partitions, limits, and adding nodes.
@@ -16,12 +17,12 @@ pub(crate) mod gres;
 pub(crate) mod machine_table;
 pub(crate) mod offer;
 pub(crate) mod slurm_conf;
+pub(crate) mod split;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::GPU_DEVICE_COUNT_MAX;
 use cell::queue::PARTITION_PREFIX;
-use cell::{Bytes, Capacity, Constraint, Machine, MilliCpu, Predicate, Strength};
+use cell::{Capacity, Constraint, GPU_DEVICE_COUNT_MAX, Machine, Predicate, Strength};
 use traces_model::error::TraceError;
 
 use crate::source::Source;
@@ -140,54 +141,28 @@ pub(crate) fn gpu_count(count: u64) -> Result<u32, String> {
     count.ok_or_else(|| format!("is more than {GPU_DEVICE_COUNT_MAX} GPUs in one machine"))
 }
 
-/// Divides a node that has more GPUs than a machine may, as one with MIG instances does, into the fewest equal machines.
-/// Returns their number and their size. If the GPUs do not divide, the rest is lost.
-pub(crate) fn divided(node: Capacity) -> (u64, Capacity) {
-    let count = node.gpu_count.div_ceil(u32::try_from(GPU_DEVICE_COUNT_MAX).unwrap_or(1)).max(1);
-    let (gpu_count, count) = (node.gpu_count / count, u64::from(count));
-    let (cpu, ram) = (MilliCpu(node.cpu.0 / count), Bytes(node.ram.0 / count));
-    (count, Capacity { cpu, ram, disk: node.disk.map(|it| Bytes(it.0 / count)), gpu_count })
-}
-
-/// Multiplies the price and the power of a machine, as for a part of a node.
-pub(crate) fn scale_terms(machine: &mut Machine, factor: f64) {
-    let mut terms = machine.terms();
-    terms.price = terms.price.map(|price| price * factor);
-    terms.power = terms.power.map(|power| power.map(|watts| watts * factor));
-    machine.set_terms(terms);
-}
-
-/// Turns a node into one of the machines that it is [`divided`] into, and returns their number.
-pub(crate) fn shrink_to_one_machine(node: &mut Machine) -> u64 {
-    let count;
-    (count, node.capacity) = divided(node.capacity.clone());
-    if count > 1 {
-        scale_terms(node, 1.0 / count as f64);
-    }
-    count
-}
-
-/// Adds machines that are alike, and names them by their numbers.
+/// Adds nodes that are alike, and names their machines by their numbers. A node with very many GPUs is [split](split::pieces_of).
 pub(crate) fn add_alike(
     machines: &mut Vec<Machine>,
     count: u64,
     model: &Machine,
 ) -> Result<(), String> {
-    if count.saturating_add(machines.len() as u64) > COUNT_MAX {
+    let piece_count = split::piece_count(model.capacity.gpu_count);
+    if count.saturating_mul(piece_count.into()).saturating_add(machines.len() as u64) > COUNT_MAX {
         return Err(format!("makes more than {COUNT_MAX} machines"));
     }
     let stem = if model.name.is_empty() { "node" } else { &model.name };
-    for _ in 0..count {
-        machines.push(Machine { name: format!("{stem}-{}", machines.len()), ..model.clone() });
+    let pieces = if count > 0 { split::pieces_of(model) } else { Vec::new() };
+    for piece in (0..count).flat_map(|_| &pieces) {
+        machines.push(Machine { name: format!("{stem}-{}", machines.len()), ..piece.clone() });
     }
     Ok(())
 }
 
-/// Adds a node under its name, or the machines that it is [`divided`] into.
-pub(crate) fn add_node(machines: &mut Vec<Machine>, mut node: Machine) -> Result<(), String> {
-    let parts = shrink_to_one_machine(&mut node);
-    if parts > 1 {
-        return add_alike(machines, parts, &node);
+/// Adds a node under its name, or the machines that it is split into.
+pub(crate) fn add_node(machines: &mut Vec<Machine>, node: Machine) -> Result<(), String> {
+    if split::piece_count(node.capacity.gpu_count) > 1 {
+        return add_alike(machines, 1, &node);
     }
     machines.push(node);
     Ok(())
