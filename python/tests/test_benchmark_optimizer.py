@@ -9,7 +9,12 @@ from support import ROOT, program
 
 
 def run(*words):
-    script = [sys.executable, ROOT / "scripts/measure/benchmark-optimizer.py", "--optimizer", program("optimizer")]
+    script = [
+        sys.executable,
+        ROOT / "scripts/measure/benchmark-optimizer.py",
+        "--optimizer",
+        program("optimizer"),
+    ]
     return subprocess.run([*script, *words], capture_output=True, text=True, check=False)
 
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Fit the CPU ratio of `--preset google-2011` to hours 7 to 14 of Google's cell, and show it ± 0.01.
 
-usage: scripts/measure/fit-preset.py FAUXMASTER TRACE [RATIO...]    TRACE has at least 14 hours, as google-2011:DIR
+usage: scripts/measure/fit-preset.py FAUXMASTER TRACE [RATIO...]
+
+TRACE has at least 14 hours, as google-2011:DIR does.
 
 The fit is by totals, since quantiles by task weigh like a few jobs. The loss adds up the error of the CPU
 allocation in units of 2 points, and those of the free band's evictions and waiting in factors of 1.5.
