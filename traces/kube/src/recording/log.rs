@@ -259,7 +259,7 @@ impl Log {
 
     fn update(&mut self, reading: &Reading<'_>) -> Result<(), Fault> {
         let Identity { namespace, name, .. } = reading.identity.clone();
-        match crate::contents::object(&reading)? {
+        match crate::contents::object(reading)? {
             Object::Node { node, protection, .. } => {
                 self.update_node(reading, node, protection.is_some())
             }

@@ -210,7 +210,7 @@ impl Mirror {
     #[expect(clippy::wildcard_enum_match_arm, reason = "only a few kinds are kept")]
     fn update_other(&mut self, reading: &Reading<'_>) -> Result<(), Fault> {
         let Identity { namespace, name, .. } = reading.identity.clone();
-        match crate::contents::object(&reading)? {
+        match crate::contents::object(reading)? {
             Object::Node { node, .. } if is_virtual(&node) => {
                 self.forget(&reading.identity, String::new())
             }
