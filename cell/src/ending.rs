@@ -11,10 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::borglet::{ExitCause, Incarnation, Report};
 use crate::live::EvictCause;
 
-/// The first words of the reason why a task with `run.at_most_once` was not started again. Since release 0.4, states store
-/// such an end as an [`ExitCause::StartFailed`].
-pub(crate) const AT_MOST_ONCE: &str = "it runs at most once";
-
 /// A fault of the cell that ended a run. It counts as an eviction, and not as a failure of the task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -9,6 +9,7 @@ pub use crate::kube::recording::{
 pub use crate::live::closure::{Closure, ClosureChange, ClosureReason};
 pub use crate::live::past::{LastRun, Start};
 pub use crate::live::script::{NODES_VARIABLE, ScriptRun, StepEndpoint, TIME_LIMIT_VARIABLE};
+pub use crate::live::view::cause::Cause;
 pub use crate::live::view::describe::ExtendedEvent;
 pub use crate::live::view::extended::{ExtendedAnswer, ExtendedTaskStatus, LastRunStatus};
 pub use crate::live::view::script::{

@@ -37,6 +37,7 @@
 //!   and refusals.
 //! - `host_list`: Slurm's notation for lists of machines.
 //! - `ending`: why a run of a task ended, and whether the task or the cell caused that.
+//! - `released`: the sentences that released formats use as markers.
 //!
 //! Source: Verma et al., "Large-scale cluster management at Google with Borg", EuroSys '15, §2.
 
@@ -60,6 +61,7 @@ pub mod live;
 mod machine;
 pub mod quantity;
 pub mod queue;
+mod released;
 mod resources;
 pub mod spec;
 

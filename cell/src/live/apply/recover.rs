@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::Context;
 use crate::borglet::ExitCause;
-use crate::ending::AT_MOST_ONCE;
 use crate::id::{MachineId, TaskId};
 use crate::live::closure::{Closure, ClosureReason};
 use crate::live::{AfterStop, DeathCause, EvictCause, Phase, State, Timestamp};
+use crate::released::AT_MOST_ONCE;
 
 /// Job numbers that are skipped in any case, and for each second since the state was saved. The second part keeps two
 /// recoveries from one backup apart. Sessions take job numbers too. Our choice.

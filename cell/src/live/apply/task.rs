@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::Context;
 use crate::borglet::{ExitCause, Incarnation};
-use crate::ending::AT_MOST_ONCE;
 use crate::ending::EndCause;
 use crate::id::{MachineId, TaskId};
 use crate::job::{Host, JobKind, TaskState};
@@ -13,6 +12,7 @@ use crate::live::outcome::{Change, TaskStep, What};
 use crate::live::ports::When;
 use crate::live::record::{AfterStop, DeathCause, Left, Phase, Place, TaskRecord};
 use crate::live::{Choice, Envelope, GRACE_MS_MAX_IN_THE_WAY, State, has_own_rules};
+use crate::released::AT_MOST_ONCE;
 
 /// Returns the end of a task with `run.at_most_once` that has lost its place.
 pub(super) fn not_again(how: &str) -> DeathCause {

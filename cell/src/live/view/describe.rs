@@ -1,12 +1,12 @@
 //! Describes events and causes in words, one line each, without a full stop.
 
-use crate::ending::AT_MOST_ONCE;
 use std::ops::Deref;
 
 use crate::borglet::ExitCause;
 use crate::ending::CellFault;
 use crate::id::MachineId;
 use crate::live::{DeathCause, Event, JobEnd, Left, MachineStep, State, TaskStep, What};
+use crate::released::is_at_most_once;
 
 /// An [`Event`] with the fault of the cell behind it. The state forgets that fault when the task's next run ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,7 +122,7 @@ pub fn describe_exit(cause: &ExitCause) -> String {
         ExitCause::Unhealthy => "failed its health check".to_owned(),
         ExitCause::Stopped => "stopped at its time limit".to_owned(),
         ExitCause::Disconnected => "its machine heard from no master for too long".to_owned(),
-        ExitCause::StartFailed { reason } if reason.starts_with(AT_MOST_ONCE) => {
+        ExitCause::StartFailed { reason } if is_at_most_once(reason) => {
             format!("was not started again: {reason}")
         }
         ExitCause::StartFailed { reason } => format!("could not be started: {reason}"),

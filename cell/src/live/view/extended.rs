@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Answer;
+use super::cause::Cause;
 use super::script::{ArrayIds, job_number};
 use crate::borglet::{ExitCause, Incarnation};
 use crate::constraint::Attributes;
@@ -35,6 +36,9 @@ pub struct LastRunStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ExtendedTaskStatus {
+    /// The cause that the status's `last_cause` describes. A master before version 0.6 sends none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_cause_details: Option<Cause>,
     /// The latest run that has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_run: Option<LastRunStatus>,
@@ -111,6 +115,7 @@ impl State {
                     (ArrayIds::of(&job.spec), script.filter(|script| script.array_size.is_some()))
                 });
                 let status = ExtendedTaskStatus {
+                    last_cause_details: self.last_cause(id).map(|last| last.cause.shortened()),
                     last_run: self.last_run_status(id),
                     array_id: array.get(id.position),
                     job_number: script

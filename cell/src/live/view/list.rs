@@ -4,17 +4,15 @@ use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use super::{
-    CellStatus, Filter, JobStatus, MACHINE_IS_DRAINED, MachineStatus, Page, Paging, PhaseCounts,
-    PhaseKind, QuotaStatus, Rollout, Room, TaskStatus, describe_death, describe_exit,
-    describe_left,
+    CellStatus, Filter, JobStatus, MachineStatus, Page, Paging, PhaseCounts, PhaseKind,
+    QuotaStatus, Rollout, Room, TaskStatus,
 };
 use crate::band::Band;
-use crate::borglet::{ExitCause, OUT_OF_DISK};
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind};
 use crate::live::account::Account;
 use crate::live::charge::UNADMITTED;
-use crate::live::{AfterStop, DeathCause, JobRecord, Left, MachineRecord, Phase, State};
+use crate::live::{JobRecord, MachineRecord, Phase, State};
 use crate::resources::GPU_DEVICE;
 
 /// Maximum number of jobs to name that keep tasks on a drained machine. Our own limit: enough to go on
@@ -268,49 +266,22 @@ impl State {
     fn status_of_task(&self, id: TaskId) -> TaskStatus {
         let record = self.record(id);
         let place = record.phase.place();
-        let (mut not_before, mut deadline, mut last_cause, mut is_healthy) =
-            (None, None, None, true);
+        let (mut not_before, mut deadline, mut is_healthy) = (None, None, true);
         let since = match &record.phase {
-            Phase::Waiting { since, not_before: until, after } => {
+            Phase::Waiting { since, not_before: until, .. } => {
                 not_before = (until > since && *until < UNADMITTED).then_some(*until);
-                let is_unhealthy = *after == Some(Left::Exited(ExitCause::Unhealthy));
-                let left = match (after, record.last_fault()) {
-                    (Some(Left::Evicted(_)), Some(fault)) => {
-                        Some(format!("evicted: {}", fault.text()))
-                    }
-                    _ => after.as_ref().map(describe_left),
-                };
-                last_cause = left.map(|it| self.with_failed_check(id, it, is_unhealthy));
-                if self.job_at(id.job).is_on_every_machine()
-                    && self.home(id).is_some_and(|home| self.machine_at(home).is_drained)
-                {
-                    last_cause = Some(MACHINE_IS_DRAINED.to_owned());
-                }
                 *since
             }
             Phase::Assigned(place) => place.since,
             Phase::Running { place, started_at, is_healthy: passes } => {
                 is_healthy = *passes;
-                last_cause = if self.machine_at(place.machine).is_down() {
-                    Some("its machine is silent; the task may run on".to_owned())
-                } else {
-                    self.details(id).and_then(|details| details.failed_check.clone())
-                };
                 started_at.unwrap_or(place.since)
             }
-            Phase::Stopping { place, deadline: until, then } => {
+            Phase::Stopping { place, deadline: until, .. } => {
                 deadline = Some(*until);
-                last_cause = Some(match then {
-                    AfterStop::Requeue(cause) => cause.name().to_owned(),
-                    AfterStop::Die => "killed".to_owned(),
-                });
                 place.since
             }
-            Phase::Dead { at, cause } => {
-                let is_unhealthy = *cause == DeathCause::Failed(ExitCause::Unhealthy);
-                last_cause = Some(self.with_failed_check(id, describe_death(cause), is_unhealthy));
-                *at
-            }
+            Phase::Dead { at, .. } => *at,
         };
         TaskStatus {
             name: self.task_name(id),
@@ -324,7 +295,7 @@ impl State {
             incarnation: place.map(|place| place.incarnation),
             version: record.version,
             is_healthy,
-            last_cause,
+            last_cause: self.last_cause(id).map(|last| last.text),
             failures: record.failures,
             placed_count: record.placed_count,
             not_before,
@@ -334,18 +305,6 @@ impl State {
             usage: None,
             host: place.map(|place| self.machine_at(place.machine).host().to_owned()),
             ports: self.details(id).map(|details| details.ports.clone()).unwrap_or_default(),
-        }
-    }
-
-    /// Adds to the cause of an unhealthy task's end how its last health check failed.
-    fn with_failed_check(&self, id: TaskId, cause: String, is_unhealthy: bool) -> String {
-        let details = self.details(id).filter(|_| is_unhealthy);
-        match details.and_then(|details| details.failed_check.as_ref()) {
-            Some(check) if check.starts_with(OUT_OF_DISK) => {
-                cause.replace(&describe_exit(&ExitCause::Unhealthy), check)
-            }
-            Some(check) => format!("{cause} ({check})"),
-            None => cause,
         }
     }
 

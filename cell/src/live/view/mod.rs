@@ -10,6 +10,7 @@
 //! must not change.
 
 mod ask;
+pub(crate) mod cause;
 pub(crate) mod describe;
 pub(crate) mod extended;
 mod json;

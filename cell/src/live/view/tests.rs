@@ -90,6 +90,9 @@ fn a_task_is_shown_through_its_life() {
     let again = show(&live);
     assert_eq!((again.phase, again.failures), (PhaseKind::Pending, 1));
     assert_eq!(again.last_cause.as_deref(), Some("ended: exit code 3"));
+    let answer = live.state.answer(&Question::Tasks(Filter::default(), paging(1, None))).unwrap();
+    let additions = &live.state.extend_answer(&answer).tasks["web/0"];
+    assert_eq!(additions.last_cause_details, Some(cause::Cause::ExitCode { exit_code: 3 }));
     let back_off_ms = live.state.settings().back_off_first_ms;
     assert_eq!(again.not_before, Some(Timestamp(40 + back_off_ms)));
     assert_eq!(
