@@ -12,6 +12,7 @@
 //! - `jsonnet`: job files that compute.
 //! - `sbatch`: batch scripts of Slurm as jobs. `submitter`: what such a job takes from its user.
 //! - `node`: client of a machine's borglet, for `logs`, `exec` and `top`.
+//! - `task_list`: tasks with their typed causes. `released` recognises the causes of an old master.
 //! - `output`: printing. The words for amounts, times and states are those of `client::show`.
 //!
 //! The tests start `borgmaster` and `loadgen` from their own target folder, and a master that
@@ -27,8 +28,10 @@ mod nearest;
 mod node;
 mod options;
 mod output;
+mod released;
 mod sbatch;
 mod submitter;
+mod task_list;
 
 use std::process::ExitCode;
 

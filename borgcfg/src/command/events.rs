@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use cell::internal::Cause;
 use cell::live::view::{describe_death, describe_exit};
 use cell::live::{JobEnd, MachineStep, TaskStep, What};
 use clap::Args;
@@ -98,6 +99,9 @@ struct Line {
     /// Cause of a notice, an eviction, an exit or a death.
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<String>,
+    /// Code and values of that cause, for programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause_details: Option<Cause>,
     /// Event in words, for people.
     text: String,
 }
@@ -230,6 +234,7 @@ impl Line {
             incarnation: None,
             machine,
             cause: None,
+            cause_details: None,
             text,
         };
         match event.what {
@@ -258,6 +263,7 @@ impl Line {
                 line.job = Some(job.to_string());
                 line.incarnation = incarnation.map(|incarnation| incarnation.0);
                 (line.what, line.cause) = step_words(&step);
+                line.cause_details = Cause::of_step(&step);
             }
             What::Machine { step, .. } => {
                 line.what = match step {

@@ -3,13 +3,12 @@
 use std::cmp::Reverse;
 
 use cell::JobKind;
-use cell::internal::{ExtendedTaskStatus, LastRunStatus};
 use cell::live::view::{
     CellStatus, Filter, JobStatus, MachineStatus, PhaseKind, PlanningStatus, TaskStatus,
 };
 use cell::live::{Rejected, Timestamp};
 use clap::Args;
-use client::{Client, ExtendedList};
+use client::Client;
 use proto::operate::ReplicaRole;
 use proto::status::Consistency;
 use serde::Serialize;
@@ -19,6 +18,7 @@ use crate::failure::Failure;
 use crate::options::{Options, user};
 use crate::output::{answer, say};
 use crate::show::{self, Column, table};
+use crate::task_list::{self, TaskList, TaskReport};
 
 /// Maximum number of items that a table lists unless `--limit` is given.
 pub(crate) const COUNT_SHOWN: usize = 50;
@@ -74,21 +74,6 @@ struct JobReport {
     has_more: bool,
 }
 
-#[derive(Debug, Serialize)]
-struct TaskReport {
-    #[serde(flatten)]
-    status: TaskStatus,
-    #[serde(flatten)]
-    extended: ExtendedTaskStatus,
-}
-
-impl TaskReport {
-    /// Returns the run that the task's row describes, unless the task has a machine again.
-    fn ended_run(&self) -> Option<&LastRunStatus> {
-        self.extended.last_run.as_ref().filter(|_| self.status.machine.is_none())
-    }
-}
-
 pub(crate) async fn run(
     args: &StatusArgs,
     options: &Options,
@@ -118,13 +103,7 @@ pub(crate) async fn run(
         }
         Some(name) => {
             let job = client.job(name).await?;
-            let ExtendedList { items, mut extended, has_more } =
-                client.list_extended::<TaskStatus>(&filter, limit).await?;
-            let report = |status: TaskStatus| TaskReport {
-                extended: extended.tasks.remove(&status.name).unwrap_or_default(),
-                status,
-            };
-            let tasks: Vec<TaskReport> = items.into_iter().map(report).collect();
+            let TaskList { tasks, has_more } = task_list::read(client, &filter, limit).await?;
             check_machine(machine.as_deref().filter(|_| tasks.is_empty()), client).await?;
             answer(options.json, &JobReport { job, tasks, has_more }, job_text)
         }

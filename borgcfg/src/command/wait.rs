@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cell::internal::Cause;
 use cell::live::JobEnd;
-use cell::live::view::{Filter, JobStatus, MACHINE_IS_DRAINED, PhaseKind, TaskStatus};
+use cell::live::view::{Filter, JobStatus, PhaseKind, TaskStatus};
 use clap::Args;
 use client::{Client, Error};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -14,6 +15,7 @@ use crate::failure::Failure;
 use crate::options::duration;
 use crate::output::note;
 use crate::show;
+use crate::task_list::{self, TaskReport};
 use client::show::is_asleep;
 
 /// Option of commands that change jobs.
@@ -99,10 +101,8 @@ pub(super) async fn without_drained(client: &mut Client, name: &str) -> Result<J
     if !(1..=SEARCHED_COUNT_MAX).contains(&count) || job.counts.get(PhaseKind::Running) == 0 {
         return Ok(job);
     }
-    let phase = Some(PhaseKind::Pending);
-    let filter = Filter { job: Some(name.to_owned()), phase, ..Filter::default() };
-    let (pending, _) = client.list::<TaskStatus>(&filter, count).await?;
-    let is_drained = |task: &TaskStatus| task.last_cause.as_deref() == Some(MACHINE_IS_DRAINED);
+    let pending = pending_tasks(client, name, count).await?;
+    let is_drained = |task: &TaskReport| task.cause() == Some(&Cause::OwnMachineDrained);
     if pending.len() == count && pending.iter().all(is_drained) {
         job.counts.counts[PhaseKind::Pending as usize] = 0;
     }
@@ -172,6 +172,22 @@ async fn tasks(
     Ok(client.list::<TaskStatus>(&filter, most).await?.0)
 }
 
+async fn pending_tasks(
+    client: &mut Client,
+    job: &str,
+    count_max: usize,
+) -> Result<Vec<TaskReport>, Error> {
+    let phase = Some(PhaseKind::Pending);
+    let filter = Filter { job: Some(job.to_owned()), phase, ..Filter::default() };
+    Ok(task_list::read(client, &filter, count_max).await?.tasks)
+}
+
+/// Returns the master's description of a task's failed start, if that is why the task is pending.
+fn failed_start(task: &TaskReport) -> Option<&str> {
+    let has_failed = matches!(task.cause(), Some(Cause::StartError { .. }));
+    task.status.last_cause.as_deref().filter(|_| has_failed)
+}
+
 /// Counts the tasks that neither run well nor have ended.
 pub(super) fn unsettled(job: &JobStatus) -> u32 {
     let phases =
@@ -237,11 +253,11 @@ pub(super) async fn hopeless(
     if job.backing_off_count == 0 {
         return Ok(None);
     }
-    let pending = tasks(client, name, Some(PhaseKind::Pending), SEARCHED_COUNT_MAX).await?;
-    let cannot_start = |task: &TaskStatus| {
-        let cause =
-            task.last_cause.clone().filter(|cause| cause.contains("could not be started"))?;
-        (task.failures >= START_FAILURES_MAX).then(|| format!("{}: {cause}", task.name))
+    let pending = pending_tasks(client, name, SEARCHED_COUNT_MAX).await?;
+    let cannot_start = |task: &TaskReport| {
+        let cause = failed_start(task)?;
+        let TaskStatus { name, failures, .. } = &task.status;
+        (*failures >= START_FAILURES_MAX).then(|| format!("{name}: {cause}"))
     };
     Ok(pending.iter().find_map(cannot_start).map(Failure::Failed))
 }
@@ -304,14 +320,16 @@ fn counts(job: &JobStatus) -> String {
 pub(super) async fn late(client: &mut Client, job: &JobStatus, most: Duration) -> Failure {
     let name = &job.name;
     // If the list cannot be read, the rest of the message says enough.
-    let pending = tasks(client, name, Some(PhaseKind::Pending), 1).await.unwrap_or_default();
+    let pending = pending_tasks(client, name, 1).await.unwrap_or_default();
     let hint = match pending.first() {
-        Some(TaskStatus { name, last_cause: Some(cause), .. })
-            if cause.contains("could not be started") =>
-        {
-            format!("{name} {cause}; `borgcfg why {name}` says why it is pending")
+        Some(task) => {
+            let name = &task.status.name;
+            let why = format!("`borgcfg why {name}` says why it is pending");
+            match failed_start(task) {
+                Some(cause) => format!("{name} {cause}; {why}"),
+                None => why,
+            }
         }
-        Some(task) => format!("`borgcfg why {}` says why it is pending", task.name),
         None => format!("`borgcfg status {name}` shows its tasks"),
     };
     Failure::Failed(format!("{name}: after {most:?} {}; {hint}", counts(job)))

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
-use ::cell::live::view::{Action, JobPlan, Plan};
+use ::cell::internal::ExtendedAnswer;
+use ::cell::live::view::{Action, Answer, JobPlan, JobStatus, Page, Plan, Question, TaskStatus};
 use ::cell::live::{Done, Outcome};
 use proto::operate::{FileChunk, Restored};
 use proto::reply::{Reply, Unserved};
@@ -23,6 +24,15 @@ pub(crate) struct Fake {
     pub asked: Arc<Mutex<Vec<wire::RequestId>>>,
     pub file: Arc<Mutex<Vec<u8>>>,
     pub restored: Arc<Mutex<Vec<u8>>>,
+    pub job: Option<ScriptedJob>,
+}
+
+/// The answers to all questions about a job and its tasks, whatever the filter.
+#[derive(Clone, Debug)]
+pub(crate) struct ScriptedJob {
+    pub status: JobStatus,
+    pub tasks: Vec<TaskStatus>,
+    pub extended: ExtendedAnswer,
 }
 
 #[derive(Clone, Debug)]
@@ -72,9 +82,21 @@ impl Cell for Fake {
 
     async fn status(
         &self,
-        _: Request<wire::StatusRequest>,
+        request: Request<wire::StatusRequest>,
     ) -> Result<Response<wire::StatusReply>, Status> {
-        not_scripted()
+        let Some(ScriptedJob { status, tasks, extended }) = self.job.clone() else {
+            return not_scripted();
+        };
+        let query = proto::status::StatusQuery::try_from(request.into_inner()).unwrap();
+        let answer = if matches!(query.question, Question::Job(_)) {
+            Answer::Job(status)
+        } else if matches!(query.question, Question::Tasks(..)) {
+            Answer::Tasks(Page { items: tasks, next: None })
+        } else {
+            return not_scripted();
+        };
+        let status = proto::status::Status { index: 1, answer, extended };
+        Ok(Response::new(Reply::Ok(Ok(status)).try_into().unwrap()))
     }
 
     async fn members(

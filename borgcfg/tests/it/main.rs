@@ -6,6 +6,7 @@
 #[path = "../../../borgmaster/tests/it/address.rs"]
 mod address;
 mod apply;
+mod causes;
 mod cell;
 mod docs;
 mod fake;

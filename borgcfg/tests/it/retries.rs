@@ -7,7 +7,7 @@ use tonic::Code;
 use crate::cell::{Said, borgcfg, example};
 use crate::fake::{Fake, Trouble};
 
-async fn run(cell: String, arguments: &[&str]) -> Said {
+pub(crate) async fn run(cell: String, arguments: &[&str]) -> Said {
     let arguments: Vec<String> = arguments.iter().map(|it| (*it).to_owned()).collect();
     let said = tokio::task::spawn_blocking(move || {
         borgcfg(&cell, &arguments.iter().map(String::as_str).collect::<Vec<_>>())

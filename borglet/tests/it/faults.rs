@@ -35,6 +35,12 @@ fn a_machine_without_the_shared_folder_is_closed_and_fails_no_task() {
 
     lab.submit("#SBATCH -J typo --mem=32M -D no-folder\ntrue", &[]).out();
     assert!(lab.cell.cause("typo").contains("No such file"));
+    let cause = &lab.cell.tasks("typo")[0]["last_cause_details"];
+    assert_eq!(cause["code"], "start-error");
+    assert!(cause["error"].as_str().unwrap().contains("No such file"), "{cause}");
+    let events = lab.cell.borgcfg(&["events", "typo/0", "--json"]).out();
+    let last: serde_json::Value = serde_json::from_str(events.lines().last().unwrap()).unwrap();
+    assert_eq!(last["cause_details"], *cause, "{events}");
     assert!(!lab.cell.borgcfg(&["machines"]).out().contains("closed"));
 
     lab.submit("#SBATCH -J sweep --mem=32M -a 1-12 -o %a.out\necho done", &[]).out();
