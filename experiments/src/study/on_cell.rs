@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
+use cell::internal::Cause;
 use serde::{Deserialize, Serialize};
 
 use super::host::Host;
@@ -48,7 +49,15 @@ struct ListedTask {
     name: String,
     phase: String,
     array_id: Option<u32>,
-    last_cause: Option<String>,
+    last_cause_details: Option<Cause>,
+}
+
+impl ListedTask {
+    /// Returns the error of the task's last start, if that start failed.
+    fn start_error(&self) -> Option<&str> {
+        let Some(Cause::StartError { error }) = &self.last_cause_details else { return None };
+        Some(error)
+    }
 }
 
 /// Refuses a folder that the cell's tasks cannot see.
@@ -108,11 +117,8 @@ impl LiveCell {
             let TaskList { mut tasks } =
                 serde_json::from_str(&borgcfg.ask(&["status", "--", &job.name])?)?;
             // Such a task has no log that could tell the reason.
-            let failed_start = tasks
-                .iter()
-                .find_map(|task| task.last_cause.as_ref()?.split_once("could not be started"));
-            if let Some((_, reason)) = failed_start {
-                warnings.insert(format!("a task could not be started{reason}; the cell's tasks must be able to write to the study's folder"));
+            if let Some(error) = tasks.iter().find_map(ListedTask::start_error) {
+                warnings.insert(format!("a task could not be started: {error}; the cell's tasks must be able to write to the study's folder"));
             }
             tasks.retain(|task| !["finished", "failed", "killed"].contains(&&*task.phase));
             let waited = job
