@@ -77,14 +77,14 @@ pub(crate) fn machine_link(name: &str) -> Markup {
 }
 
 /// Renders a state as a word. Its colour only repeats that.
-pub(crate) fn badge(state: &str) -> Markup {
-    let class = match state.split([' ', ',', ':']).next().unwrap_or_default() {
-        "running" | "up" => "good",
-        "failed" | "down" | "closed" | "backing" => "bad",
-        "finished" | "killed" | "drained" | "removed" | "next" | "without" => "over",
-        _ => "waits",
+pub(crate) fn badge(state: &show::Label) -> Markup {
+    let class = match state.tone {
+        show::Tone::Good => "good",
+        show::Tone::Bad => "bad",
+        show::Tone::Over => "over",
+        show::Tone::Waits => "waits",
     };
-    html! { span class={ "state " (class) } { (state) } }
+    html! { span class={ "state " (class) } { (state.text) } }
 }
 
 /// Renders a time in UTC, to the second.

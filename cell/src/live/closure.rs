@@ -78,15 +78,21 @@ impl Closure {
         self.is_for_everyone && !self.is_on_trial
     }
 
-    /// Describes the closure for people: `closed: its disk is full`.
+    /// Describes the machine's state for people, without the reason: `closed to ann`.
     #[must_use]
-    pub fn text(&self) -> String {
+    pub fn state_text(&self) -> String {
         let users = Vec::from_iter(self.users.iter().map(String::as_str)).join(", ");
-        let state = match (self.is_on_trial, self.is_for_everyone) {
+        match (self.is_on_trial, self.is_for_everyone) {
             (false, true) => "closed".to_owned(),
             (false, false) => format!("closed to {users}"),
             (true, _) => "on trial".to_owned(),
-        };
+        }
+    }
+
+    /// Describes the closure for people: `closed: its disk is full`.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let state = self.state_text();
         let error = self.error.as_deref().unwrap_or_default();
         match self.reason {
             ClosureReason::DiskFull => format!("{state}: its disk is full"),

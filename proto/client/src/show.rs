@@ -3,7 +3,10 @@
 mod status;
 
 use cell::live::{Amounts, Timestamp};
-pub use status::{ended, is_asleep, job_state, least, machine_state, placed, remarks, room, why};
+pub use status::{
+    Label, Tone, ended, is_asleep, job_label, job_state, least, machine_label, machine_state,
+    phase_label, placed, remarks, room, why,
+};
 pub use terminal::{Column, bytes, counted as count, grouped, list as table};
 
 /// Formats thousandths of a thing without trailing zeros: `0.5 cores`, `16 cores`.

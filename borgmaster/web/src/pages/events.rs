@@ -126,22 +126,13 @@ fn list(state: &State, events: &[&ExtendedEvent]) -> Markup {
 
 /// Renders the description of an event, with the name at its head as a link.
 pub(super) fn linked(state: &State, event: &ExtendedEvent) -> Markup {
-    let text = event.describe(state);
-    let (before, name, link) = match (&event.what, job_of(event), machine_of(event)) {
-        (What::Task { job, task, .. }, ..) => {
-            ("", format!("{job}/{}", task.index), task_link(job, task.index))
-        }
-        (_, Some(job), _) => ("", job.to_owned(), job_link(job)),
-        (_, None, Some(id)) => {
-            let name = &state.cell().machine(id).name;
-            ("machine ", name.clone(), machine_link(name))
-        }
-        (_, None, None) => return html! { (text) },
+    let subject = match (&event.what, job_of(event), machine_of(event)) {
+        (What::Task { job, task, .. }, ..) => task_link(job, task.index),
+        (_, Some(job), _) => job_link(job),
+        (_, None, Some(id)) => html! { "machine " (machine_link(&state.cell().machine(id).name)) },
+        (_, None, None) => return html! { (event.describe(state)) },
     };
-    match text.strip_prefix(before).and_then(|rest| rest.strip_prefix(&name)) {
-        Some(rest) => html! { (before) (link) (rest) },
-        None => html! { (text) },
-    }
+    html! { (subject) " " (event.predicate(state)) }
 }
 
 pub(super) fn job_of(event: &Event) -> Option<&str> {

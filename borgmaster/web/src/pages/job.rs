@@ -37,7 +37,7 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
         }
     };
     let body = html! {
-        div.heading { h1 { (kind) " " bdi { (name) } } (badge(&show::job_state(&job))) }
+        div.heading { h1 { (kind) " " bdi { (name) } } (badge(&show::job_label(&job))) }
         @if let Some(index) = pending.and_then(|it| u32::try_from(it).ok()) {
             ul.findings { li { "The page of a pending task, such as " (task_link(name, index)) ", says why it waits." } }
         }

@@ -55,7 +55,7 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
             html! { (job_link(&job.name)) @if job.kind == JobKind::AllocSet { " (alloc set)" } },
             job.user,
             format!("{} {}", job.priority.get(), job.band()),
-            badge(&show::job_state(&job)),
+            badge(&show::job_label(&job)),
             grouped(job.counts.total()),
             tasks(PhaseKind::Running),
             tasks(PhaseKind::Pending),

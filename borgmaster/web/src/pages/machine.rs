@@ -65,8 +65,7 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
 
 /// Renders a machine's state, without the reason for a closure.
 pub(super) fn state_badge(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Markup {
-    let text = show::machine_state(machine, view.snapshot.state.closure(id), view.now);
-    badge(text.split_once(": ").map_or(&text, |(state, _)| state))
+    badge(&show::machine_label(machine, view.snapshot.state.closure(id), view.now))
 }
 
 /// Renders the page of a machine that only events still name.
@@ -74,7 +73,7 @@ fn removed(view: &View<'_>, name: &str) -> Result<Page, Problem> {
     let found = view.snapshot.state.machines().find(|(_, it)| it.spec.name == name);
     let (id, _) = found.ok_or_else(|| Problem::not_found("machine", name))?;
     let body = html! {
-        div.heading { h1 { "Machine " bdi { (name) } } (badge("removed")) }
+        div.heading { h1 { "Machine " bdi { (name) } } (badge(&show::Tone::Over.label("removed"))) }
         (events::latest(view, &[("machine", name)], |event| events::machine_of(event) == Some(id)))
     };
     Ok(Page { title: format!("Machine {name}"), section: "/machines", body })

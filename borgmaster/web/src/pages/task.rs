@@ -97,7 +97,7 @@ pub(super) async fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
     let is_own = |what: &What| matches!(what, What::Task { task, .. } if *task == key);
     let job = state.job_at(id.job).name();
     let body = html! {
-        div.heading { h1 { (kind) " " bdi { (name) } } (badge(task.phase.name())) }
+        div.heading { h1 { (kind) " " bdi { (name) } } (badge(&show::phase_label(task.phase))) }
         section.why aria-label="Why" { (why.as_deref().map_or_else(coming, explanation)) }
         (about(view, id, &task))
         (inside?)

@@ -80,7 +80,7 @@ pub(super) fn list(
         }
         row![
             task_link(name, id.position),
-            badge(task.phase.name()),
+            badge(&show::phase_label(task.phase)),
             show::since(task.since, *now),
             machine(entry).map(machine_link).unwrap_or_default(),
             of("cpu", used.map(|it| it.cpu_milli), task.limit.cpu.0),

@@ -29,6 +29,12 @@ impl ExtendedEvent {
     pub fn describe(&self, state: &State) -> String {
         describe_with(state, &self.event, self.fault)
     }
+
+    /// Describes what happened to the event's job, task or machine, without naming that subject: `scheduled on m-17`.
+    #[must_use]
+    pub fn predicate(&self, state: &State) -> String {
+        predicate(state, &self.event, self.fault)
+    }
 }
 
 impl Deref for ExtendedEvent {
@@ -47,57 +53,64 @@ pub fn describe(state: &State, event: &Event) -> String {
 }
 
 fn describe_with(state: &State, event: &Event, fault: Option<CellFault>) -> String {
+    let subject = match &event.what {
+        What::Submitted { job, .. }
+        | What::Updated { job, .. }
+        | What::Scaled { job, .. }
+        | What::Ended { job, .. } => job.to_string(),
+        What::Task { job, task, .. } => format!("{job}/{}", task.index),
+        What::Machine { machine, .. } => format!("machine {}", machine_name(state, *machine)),
+        What::Restored { .. } => "cell".to_owned(),
+    };
+    format!("{subject} {}", predicate(state, event, fault))
+}
+
+fn predicate(state: &State, event: &Event, fault: Option<CellFault>) -> String {
     match &event.what {
-        What::Submitted { job, uid } => format!("{job} submitted as job {uid}"),
-        What::Updated { job, version } => format!("{job} updated to version {version}"),
-        What::Scaled { job, how, .. } => format!("{job} scaled {how}"),
-        What::Ended { job, end } => match end {
-            JobEnd::Finished => format!("{job} finished"),
-            JobEnd::Failed => format!("{job} failed: one of its tasks failed for good"),
-            JobEnd::Killed => format!("{job} killed"),
-        },
-        What::Task { job, task, machine, step, .. } => {
-            let name = format!("{job}/{}", task.index);
+        What::Submitted { uid, .. } => format!("submitted as job {uid}"),
+        What::Updated { version, .. } => format!("updated to version {version}"),
+        What::Scaled { how, .. } => format!("scaled {how}"),
+        What::Ended { end, .. } => match end {
+            JobEnd::Finished => "finished",
+            JobEnd::Failed => "failed: one of its tasks failed for good",
+            JobEnd::Killed => "killed",
+        }
+        .to_owned(),
+        What::Task { machine, step, .. } => {
             let machine = machine.map(|id| machine_name(state, id));
             let at = |word: &str| match &machine {
                 Some(machine) => format!(" {word} {machine}"),
                 None => String::new(),
             };
             match step {
-                TaskStep::Scheduled => format!("{name} scheduled{}", at("on")),
+                TaskStep::Scheduled => format!("scheduled{}", at("on")),
                 TaskStep::Chosen(choice) => {
-                    format!("{name} scheduled{} by {}: {}", at("on"), choice.by(), choice.reason())
+                    format!("scheduled{} by {}: {}", at("on"), choice.by(), choice.reason())
                 }
-                TaskStep::Started => format!("{name} started{}", at("on")),
-                TaskStep::Notified(cause) => {
-                    format!("{name} told to stop{}: {}", at("on"), cause.name())
-                }
+                TaskStep::Started => format!("started{}", at("on")),
+                TaskStep::Notified(cause) => format!("told to stop{}: {}", at("on"), cause.name()),
                 TaskStep::Evicted(cause) => {
                     let cause = fault.map_or(cause.name(), CellFault::text);
-                    format!("{name} evicted{}: {cause}", at("from"))
+                    format!("evicted{}: {cause}", at("from"))
                 }
-                TaskStep::Exited(cause) => {
-                    format!("{name} ended{}: {}", at("on"), describe_exit(cause))
-                }
-                TaskStep::Died(cause) => format!("{name} {}{}", describe_death(cause), at("on")),
-                TaskStep::Health(true) => format!("{name} healthy again{}", at("on")),
-                TaskStep::Health(false) => format!("{name} fails its health check{}", at("on")),
-                TaskStep::Unassigned => format!("{name} lost the place chosen for it{}", at("on")),
+                TaskStep::Exited(cause) => format!("ended{}: {}", at("on"), describe_exit(cause)),
+                TaskStep::Died(cause) => format!("{}{}", describe_death(cause), at("on")),
+                TaskStep::Health(true) => format!("healthy again{}", at("on")),
+                TaskStep::Health(false) => format!("fails its health check{}", at("on")),
+                TaskStep::Unassigned => format!("lost the place chosen for it{}", at("on")),
             }
         }
-        What::Machine { machine, step } => {
-            let name = machine_name(state, *machine);
-            match step {
-                MachineStep::Added => format!("machine {name} added or changed"),
-                MachineStep::Up => format!("machine {name} up"),
-                MachineStep::Down => format!("machine {name} down: it fell silent"),
-                MachineStep::Drained => format!("machine {name} drained"),
-                MachineStep::Repaired => format!("machine {name} back in service"),
-                MachineStep::Removed => format!("machine {name} removed"),
-            }
+        What::Machine { step, .. } => match step {
+            MachineStep::Added => "added or changed",
+            MachineStep::Up => "up",
+            MachineStep::Down => "down: it fell silent",
+            MachineStep::Drained => "drained",
+            MachineStep::Repaired => "back in service",
+            MachineStep::Removed => "removed",
         }
+        .to_owned(),
         What::Restored { from_index, kept_count, pending_count } => format!(
-            "cell restored from its state at index {from_index}: {kept_count} tasks go on undisturbed, \
+            "restored from its state at index {from_index}: {kept_count} tasks go on undisturbed, \
              {pending_count} are pending again"
         ),
     }

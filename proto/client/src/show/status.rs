@@ -6,6 +6,35 @@ use cell::live::{Health, JobEnd, Timestamp};
 
 use crate::show;
 
+/// A state in a few words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Label {
+    /// The words.
+    pub text: String,
+    /// The kind of state, which chooses the label's colour.
+    pub tone: Tone,
+}
+
+/// What a state means for the user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tone {
+    /// The job, task or machine works.
+    Good,
+    /// Something has gone wrong.
+    Bad,
+    /// There is nothing left to do, or nothing for now.
+    Over,
+    /// A change is under way or is awaited.
+    Waits,
+}
+
+impl Tone {
+    /// Returns a label of this tone.
+    pub fn label(self, text: impl Into<String>) -> Label {
+        Label { text: text.into(), tone: self }
+    }
+}
+
 /// Counts the tasks that are on a machine.
 pub fn placed(counts: &PhaseCounts) -> u32 {
     let phases =
@@ -26,36 +55,56 @@ pub fn is_asleep(job: &JobStatus) -> bool {
 
 /// Describes the state of a job in a word or two.
 pub fn job_state(job: &JobStatus) -> String {
+    job_label(job).text
+}
+
+/// Returns the state of a job as a label.
+pub fn job_label(job: &JobStatus) -> Label {
     match (job.ended, job.rollout) {
-        (Some((_, JobEnd::Finished)), _) => "finished".to_owned(),
-        (Some((_, JobEnd::Failed)), _) => "failed".to_owned(),
-        (Some((_, JobEnd::Killed)), _) => "killed".to_owned(),
+        (Some((_, JobEnd::Finished)), _) => Tone::Over.label("finished"),
+        (Some((_, JobEnd::Failed)), _) => Tone::Bad.label("failed"),
+        (Some((_, JobEnd::Killed)), _) => Tone::Over.label("killed"),
         (None, Some(_)) if !job.waits_for.is_empty() => {
-            format!("updates after {}", job.waits_for.join(", "))
+            Tone::Waits.label(format!("updates after {}", job.waits_for.join(", ")))
         }
-        (None, None) if !job.waits_for.is_empty() => format!("after {}", job.waits_for.join(", ")),
+        (None, None) if !job.waits_for.is_empty() => {
+            Tone::Waits.label(format!("after {}", job.waits_for.join(", ")))
+        }
         (None, Some(rollout)) => {
             let progress = format!("updating {}/{}", rollout.done, rollout.total);
-            match rollout.failed_task {
+            Tone::Waits.label(match rollout.failed_task {
                 Some(index) => format!("{progress}, stopped: {}/{index} fails", job.name),
                 None if rollout.needs_promotion => {
                     format!("{progress}, waits for `borgcfg promote`")
                 }
                 None if rollout.is_held => format!("{progress}, held by max_disrupted"),
                 None => progress,
-            }
+            })
         }
-        (None, None) if job.counts.total() == 0 => "without tasks".to_owned(),
+        (None, None) if job.counts.total() == 0 => Tone::Over.label("without tasks"),
         (None, None) if is_asleep(job) => match job.next_run {
-            Some(at) => format!("next run {}", show::minute(at)),
-            None => "waits for its next time".to_owned(),
+            Some(at) => Tone::Over.label(format!("next run {}", show::minute(at))),
+            None => Tone::Waits.label("waits for its next time"),
         },
-        (None, None) if job.counts.get(PhaseKind::Pending) == 0 => "running".to_owned(),
+        (None, None) if job.counts.get(PhaseKind::Pending) == 0 => Tone::Good.label("running"),
         (None, None) if job.backing_off_count == job.counts.get(PhaseKind::Pending) => {
-            "backing off".to_owned()
+            Tone::Bad.label("backing off")
         }
-        (None, None) => "pending".to_owned(),
+        (None, None) => Tone::Waits.label("pending"),
     }
+}
+
+/// Returns the phase of a task as a label.
+pub fn phase_label(phase: PhaseKind) -> Label {
+    let tone = match phase {
+        PhaseKind::Running => Tone::Good,
+        PhaseKind::Failed => Tone::Bad,
+        PhaseKind::Finished | PhaseKind::Killed => Tone::Over,
+        PhaseKind::Pending | PhaseKind::Assigned | PhaseKind::Starting | PhaseKind::Stopping => {
+            Tone::Waits
+        }
+    };
+    tone.label(phase.name())
 }
 
 /// Says what else there is to know about a task, such as why it last ended.
@@ -65,7 +114,10 @@ pub fn remarks(task: &TaskStatus, job: &JobStatus, now: Timestamp) -> String {
     if !task.is_healthy {
         remarks.push("not healthy".to_owned());
     }
-    remarks.extend(task.last_cause.clone().filter(|cause| cause != task.phase.name()));
+    // The cause of a finished or killed task only repeats the phase.
+    if !matches!(task.phase, PhaseKind::Finished | PhaseKind::Killed) {
+        remarks.extend(task.last_cause.clone());
+    }
     if let Some(until) = task.not_before.filter(|until| *until > now) {
         remarks.push(match is_scheduled && task.failures == 0 {
             true => format!("runs next at {}", show::minute(until)),
@@ -80,17 +132,32 @@ pub fn remarks(task: &TaskStatus, job: &JobStatus, now: Timestamp) -> String {
     remarks.join("; ")
 }
 
-/// Describes the state of a machine in a few words.
+/// Describes the state of a machine in a few words, with the reason for a closure.
 pub fn machine_state(machine: &MachineStatus, closure: Option<&Closure>, now: Timestamp) -> String {
+    match closure {
+        Some(closure) if machine.health == Health::Up && !machine.is_drained => closure.text(),
+        _ => machine_label(machine, closure, now).text,
+    }
+}
+
+/// Returns the state of a machine as a label, without the reason for a closure.
+pub fn machine_label(machine: &MachineStatus, closure: Option<&Closure>, now: Timestamp) -> Label {
     match (machine.health, machine.is_drained) {
-        (Health::Down { since }, _) => format!("down for {}", show::since(since, now)),
-        (Health::Unknown, _) => "not heard yet".to_owned(),
-        (Health::Up, true) if !machine.held_by.is_empty() => {
-            format!("draining, held by max_disrupted of {}", machine.held_by.join(", "))
+        (Health::Down { since }, _) => {
+            Tone::Bad.label(format!("down for {}", show::since(since, now)))
         }
-        (Health::Up, true) if machine.task_count > 0 => "draining".to_owned(),
-        (Health::Up, true) => "drained".to_owned(),
-        (Health::Up, false) => closure.map_or_else(|| "up".to_owned(), Closure::text),
+        (Health::Unknown, _) => Tone::Waits.label("not heard yet"),
+        (Health::Up, true) if !machine.held_by.is_empty() => {
+            let jobs = machine.held_by.join(", ");
+            Tone::Waits.label(format!("draining, held by max_disrupted of {jobs}"))
+        }
+        (Health::Up, true) if machine.task_count > 0 => Tone::Waits.label("draining"),
+        (Health::Up, true) => Tone::Over.label("drained"),
+        (Health::Up, false) => match closure {
+            Some(closure) if closure.is_on_trial => Tone::Waits.label(closure.state_text()),
+            Some(closure) => Tone::Bad.label(closure.state_text()),
+            None => Tone::Good.label("up"),
+        },
     }
 }
 
