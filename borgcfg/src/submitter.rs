@@ -95,20 +95,21 @@ pub(crate) async fn priority(
     Ok(most.min(Priority::FREE_MAX.get() + u16::from(is_paid)))
 }
 
-/// Makes the failure for a job that is refused. Its user has not written `container.env`, and needs to know what that is.
-fn refused(problem: String) -> Failure {
-    let hint = "; these are your variables: unset some, or give a script --export=NONE";
-    Failure::BadInput(if problem.contains("container.env") { problem + hint } else { problem })
+/// Makes the failure for a job with a wrong field. Its user has not written `container.env`, and needs to know what that is.
+fn refused(source: &str, field: &str, message: &str) -> Failure {
+    let hint = if field.starts_with("container.env") {
+        "; these are your variables: unset some, or give a script --export=NONE"
+    } else {
+        ""
+    };
+    Failure::BadInput(format!("{source}: {message}{hint}"))
 }
 
 /// Checks a job that was put together here. `source` names it in messages.
 pub(crate) fn checked(source: &str, job: &impl Serialize) -> Result<Box<JobSpec>, Failure> {
-    // The line would be that of a text which the user has not seen.
-    let bad = |problem: String| {
-        refused(problem.replacen(&format!("{source}:1:"), &format!("{source}:"), 1))
-    };
-    let job = jobfile::jobs_in(source, &serde_json::json!(job).to_string()).map_err(bad)?.remove(0);
-    job.why_not.map(bad).map_or(Ok(job.spec), Err)
+    jobfile::generated_job(&serde_json::json!(job).to_string())
+        .map(Box::new)
+        .map_err(|refusal| refused(source, &refusal.field, &refusal.message))
 }
 
 /// Submits a job, and returns its name and number. If a job has its name, ended or not, that gets a number.
@@ -131,10 +132,41 @@ pub(crate) async fn submit(
             Ok(Done::Job { uid, .. }) => return Ok((spec.name, uid)),
             Ok(_) => return Err(client::wrong_answer().into()),
             Err(Error::Rejected(Rejected::NameTaken(_))) => is_taken = true,
-            Err(Error::Rejected(it @ Rejected::Invalid { .. })) => {
-                return Err(refused(format!("{source}: {it}")));
+            Err(Error::Rejected(ref rejected @ Rejected::Invalid { ref field, .. })) => {
+                return Err(refused(source, field, &rejected.to_string()));
             }
             Err(error) => return Err(error.into()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::checked;
+
+    fn refusal(name: &str, ram: &str, variables: &Value) -> String {
+        let job = json!({
+            "name": name,
+            "priority": 0,
+            "limit": { "ram": ram },
+            "run": { "command": ["true"] },
+            "container": { "env": variables },
+        });
+        checked("job.sh", &job).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn only_a_mistake_in_the_variables_gets_the_hint_about_them() {
+        for variables in [json!({ "A=B": "x" }), json!({ "A": ["x"] })] {
+            let message = refusal("web", "1GiB", &variables);
+            assert!(message.starts_with("job.sh: "), "{message}");
+            assert!(message.ends_with("--export=NONE"), "{message}");
+        }
+
+        let message = refusal("container.env", "32", &json!({}));
+        assert!(message.starts_with("job.sh: job container.env: field `"), "{message}");
+        assert!(!message.contains("--export=NONE"), "{message}");
     }
 }

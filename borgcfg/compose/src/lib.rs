@@ -133,12 +133,7 @@ fn finish(
 
 /// Reads a job file back, so that no rule of job files has to be repeated in this crate.
 fn check(text: &str) -> Result<(), String> {
-    let refusal = match jobfile::jobs_in("", text) {
-        Ok(jobs) => jobs.into_iter().find_map(|job| job.why_not),
-        Err(problem) => Some(problem),
-    };
-    let Some(refusal) = refusal else { return Ok(()) };
-    // The line in front is one of a text that the user never sees.
-    let problem = refusal.split_once(": ").map_or(&*refusal, |(_, problem)| problem);
-    Err(format!("makes no valid job: {problem}"))
+    jobfile::generated_job(text)
+        .map(drop)
+        .map_err(|refusal| format!("makes no valid job: {refusal}"))
 }

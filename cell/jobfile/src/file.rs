@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::string::FromUtf8Error;
 
-use cell::spec::{JobSpec, MachineSpec};
+use cell::spec::{JobSpec, MachineSpec, SpecError};
 use cell::{JobKind, UserId};
 use encoding_rs::{Encoding, UTF_8};
 
@@ -164,14 +164,18 @@ pub fn read_up_to(input: impl Read, mib_max: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Checks that the fields of a job are in range. The owner may still be missing.
+/// Checks that the fields of a spec are in range. The owner may still be missing.
+pub(crate) fn check_ranges(spec: &JobSpec, kind: JobKind) -> Result<(), SpecError> {
+    cell::spec::read_job(&owned(spec.clone(), "somebody"), kind, UserId(0), None).map(drop)
+}
+
+/// Checks an entry of a file, and notes whether a real machine could run it.
 fn check_job(file: &str, job: Entry<JobSpec>, kind: JobKind) -> Result<Job, String> {
     let Entry { lines, spec } = job;
     let is_alloc_set = kind == JobKind::AllocSet;
     let entry = format!("{} {}", if is_alloc_set { "alloc set" } else { "job" }, spec.name);
     let place = Place::InFile { file: file.to_owned(), lines, entry };
-    cell::spec::read_job(&owned(spec.clone(), "somebody"), kind, UserId(0), None)
-        .map_err(|error| place.message(error))?;
+    check_ranges(&spec, kind).map_err(|error| place.message(error))?;
     let why_not = runs::check(&spec, kind).err().map(|error| place.message(error));
     Ok(Job { spec: Box::new(spec), is_alloc_set, why_not, place })
 }

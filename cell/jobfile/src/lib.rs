@@ -9,9 +9,11 @@
 //! - [`read_text`] and [`parse_document`] read a file of another schema in the same way.
 //! - [`schema`] and [`tables`] describe every field of a job.
 //! - [`read_jobs`], [`read_job`] and [`read_machines`] read a file whose fields are all in range.
+//! - [`generated_job`] reads a job that a program has written, whose lines mean nothing to the user.
 
 mod alias;
 mod file;
+mod generated;
 mod lines;
 mod place;
 mod runs;
@@ -27,6 +29,7 @@ use serde_saphyr::{Spanned, UserMessageFormatter};
 
 use self::lines::Fields;
 
+pub use generated::{Refusal, generated_job};
 pub use lines::Lines;
 pub use place::Place;
 pub use schema::{schema, tables};
@@ -65,6 +68,12 @@ pub struct Fault {
     pub problem: String,
 }
 
+/// A [`Fault`] with the path of its field, which is empty if the mistake is in no field.
+struct FieldFault {
+    field: String,
+    fault: Fault,
+}
+
 /// Document with lists.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -96,10 +105,15 @@ pub enum Words {
 /// # Errors
 /// If the text is empty or not YAML, or has an unknown field or a value of the wrong kind.
 pub fn parse(text: &str, words: Words) -> Result<Contents, Fault> {
+    contents(text, words).map_err(|mistake| mistake.fault)
+}
+
+fn contents(text: &str, words: Words) -> Result<Contents, FieldFault> {
     let text = normalised(text);
     let documents = documents(&text);
     if documents.is_empty() {
-        return Err(Fault { line: 1, problem: "the file is empty".to_owned() });
+        let fault = Fault { line: 1, problem: "the file is empty".to_owned() };
+        return Err(FieldFault { field: String::new(), fault });
     }
     let mut contents = Contents::default();
     for document in documents {
@@ -112,7 +126,8 @@ pub fn parse(text: &str, words: Words) -> Result<Contents, Fault> {
         if let Some(version) = lists.version.filter(|version| version.value != SPEC_VERSION) {
             let (line, version) = (document.line_offset + version.referenced.line(), version.value);
             let problem = format!("version {version} is not supported, only {SPEC_VERSION}");
-            return Err(Fault { line, problem: format!("field `version`: {problem}") });
+            let fault = Fault { line, problem: format!("field `version`: {problem}") };
+            return Err(FieldFault { field: "version".to_owned(), fault });
         }
         contents.machines.extend(entries(&fields, "machines", lists.machines));
         contents.alloc_sets.extend(entries(&fields, "alloc_sets", lists.alloc_sets));
@@ -131,7 +146,8 @@ pub fn parse_document<T: DeserializeOwned>(text: &str) -> Result<Entry<T>, Fault
         [] => Err(Fault { line: 1, problem: "the file is empty".to_owned() }),
         [document] => {
             let fields = Fields::new(document.line_offset, document.text);
-            Ok(entry(&fields, String::new(), document.read(Words::AsTyped)?))
+            let spec = document.read(Words::AsTyped).map_err(|mistake| mistake.fault)?;
+            Ok(entry(&fields, String::new(), spec))
         }
         [_, second, ..] => Err(Fault {
             line: second.line_offset + 1,
@@ -214,7 +230,7 @@ impl Document<'_> {
         names.into_iter().find(|name| !name.is_empty()).is_some_and(|it| LIST_FIELDS.contains(&it))
     }
 
-    fn read<T: DeserializeOwned>(self, words: Words) -> Result<T, Fault> {
+    fn read<T: DeserializeOwned>(self, words: Words) -> Result<T, FieldFault> {
         let mut track = Track::new();
         let read = serde_saphyr::with_deserializer_from_str_with_options(
             self.text,
@@ -227,14 +243,15 @@ impl Document<'_> {
             let problem = problem.trim_end_matches(&format!(" at line {line}, column {column}"));
             let path = field(&track.path().to_string());
             let problem = plain(problem, &path);
-            let field = match path {
+            let field = match &path {
                 path if path.is_empty() => String::new(),
                 path => format!("field `{path}`: "),
             };
             let blank = |c: char| c.is_whitespace() || c.is_control();
             let problem = field + &problem;
             let words: Vec<&str> = problem.split(blank).filter(|word| !word.is_empty()).collect();
-            Fault { line: self.line_offset + line, problem: words.join(" ") }
+            let fault = Fault { line: self.line_offset + line, problem: words.join(" ") };
+            FieldFault { field: path, fault }
         })
     }
 }
