@@ -22,6 +22,9 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::fleet::Fleet;
 use crate::say;
 
+/// The first word of the line by which this command tells its parent process that the master has all machines.
+pub(crate) const REGISTERED: &str = "registered";
+
 /// Maximum number of machines to register with one request.
 const BATCH_COUNT: usize = 1_000;
 
@@ -115,7 +118,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     say(&format!("serves {count} machines at {address}"));
     if !master.is_empty() {
         register(&master, &user, &machines, (cpus, ram_bytes)).await?;
-        say(&format!("registered {count} machines"));
+        say(&format!("{REGISTERED} {count} machines"));
     }
     tokio::select! {
         done = server => done?.context("the server failed"),

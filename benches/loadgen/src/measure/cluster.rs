@@ -226,7 +226,7 @@ impl Cluster {
         self.borglets = Some(borglets);
         let registered = tokio::task::spawn_blocking(move || {
             let mut lines = BufReader::new(said).lines().map_while(Result::ok);
-            lines.any(|line| line.starts_with("registered"))
+            lines.any(|line| line.starts_with(crate::borglets::REGISTERED))
         });
         if !registered.await? {
             bail!("the machines were not registered; logs are in {}", self.folder.display());

@@ -138,13 +138,17 @@ async fn plans(args: &Args, cluster: &Cluster, folder: &Path) -> anyhow::Result<
     }
     let mut command =
         tokio::process::Command::new(std::env::current_exe()?.with_file_name("borgcfg"));
-    command.args(["--cell", &cluster.addresses[0], "--user", USER, "apply", "--plan"]).arg(files);
+    command
+        .args(["--cell", &cluster.addresses[0], "--user", USER, "apply", "--plan", "--json"])
+        .arg(files);
     let mut times = Vec::new();
     for _ in 0..args.rounds {
         let begin = Instant::now();
         let said = command.output().await.context("cannot run the borgcfg beside this program")?;
         times.push(begin.elapsed());
-        let count = String::from_utf8_lossy(&said.stdout).matches(": new, 10 tasks").count();
+        let plan: Vec<Value> = serde_json::from_slice(&said.stdout).unwrap_or_default();
+        let count =
+            plan.iter().filter(|job| job["change"] == "new" && job["task_count"] == 10).count();
         ensure!(count == COUNT, "the plan failed: {}", String::from_utf8_lossy(&said.stderr));
     }
     Times::new(times)
