@@ -82,7 +82,7 @@ pub fn of_autoscaled(title: &str, both: &Autoscaled) -> String {
     clippy::cast_sign_loss,
     reason = "rounded, and without its sign"
 )]
-fn tenths(value: f64) -> String {
+pub(crate) fn tenths(value: f64) -> String {
     let tenths = (value.abs() * 10.0).round() as u64;
     let sign = if value < 0.0 && tenths > 0 { "-" } else { "" };
     format!("{sign}{}.{}", grouped(tenths / 10), tenths % 10)

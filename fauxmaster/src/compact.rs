@@ -28,9 +28,10 @@ use std::time::Instant;
 use cell::{Attributes, Capacity, Cell, JobKind, Strength, TaskId};
 use rayon::prelude::*;
 use replay::fewest::{search, search_thoroughly};
-use replay::internal::{clearly_fewer, deciding_task_warning};
+use replay::internal::clearly_fewer;
 use scheduler::{Accounting, PassOptions, PendingLimit, Plan, Policy, Slot, Snapshot, Speed, pass};
 use traces::Trace;
+use warnings::Warning;
 
 pub use self::rules::{CompactRules, MachineOrder};
 use crate::bound::Volume;
@@ -146,9 +147,9 @@ struct DecidingTask {
 
 impl Costs {
     /// Returns a warning if one task decides the result.
-    pub(crate) fn warning(&self, cell: &Cell) -> Option<String> {
+    pub(crate) fn warning(&self, cell: &Cell) -> Option<Warning> {
         let DecidingTask { task, machine_count } = self.deciding_task?;
-        Some(deciding_task_warning(&cell.task_name(task).to_string(), machine_count))
+        Some(Warning::DecidingTask { task: cell.task_name(task).to_string(), machine_count })
     }
 }
 

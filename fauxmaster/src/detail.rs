@@ -3,20 +3,16 @@
 use std::io::{self, IsTerminal};
 
 use terminal::counted;
-use traces::{Doctor, FindingKind};
+use traces::internal::Topic;
+use traces::{Doctor, Finding, FindingKind};
 
 use crate::units::Units;
-use crate::warnings::readable;
 
 /// Maximum number of lines of brief output, including the notes and warnings on standard error.
 pub const BRIEF_LINES_MAX: usize = 25;
 
 /// Maximum number of lines that brief output spends on the notes of the trace reader.
 const BRIEF_NOTES_MAX: usize = 6;
-
-/// Phrases of the notes that even a flawless table gets, from the most to the least useful.
-const ROUTINE_NOTES: [&str; 4] =
-    [": columns ", ": unread columns", "clock begins at", "read in the format"];
 
 /// The options that choose the [`Detail`].
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
@@ -69,22 +65,41 @@ impl Detail {
     /// If brief output has no room for all notes, it keeps the most important ones.
     #[must_use]
     pub fn notes(self, doctor: &Doctor) -> Vec<String> {
-        let mut notes = doctor.lines(|_| true);
-        if self == Self::Brief && notes.len() > BRIEF_NOTES_MAX {
-            let lost_rows = doctor
-                .lines(|kind| matches!(kind, FindingKind::SkippedRow | FindingKind::BrokenOffFile));
-            notes.sort_by_key(|note| {
-                let routine = ROUTINE_NOTES.iter().position(|phrase| note.contains(phrase));
-                (
-                    !note.contains(": in total "),
-                    !lost_rows.contains(note),
-                    !note.contains("left out"),
-                    routine,
-                )
-            });
-            notes = shortened(notes, BRIEF_NOTES_MAX, "more note");
+        if self != Self::Brief || doctor.findings.len() <= BRIEF_NOTES_MAX {
+            return doctor.lines(|_| true);
         }
-        notes.iter().map(|note| readable(note)).collect()
+        let mut findings = Vec::from_iter(&doctor.findings);
+        findings.sort_by_key(|finding| rank(finding));
+        shortened(
+            findings.into_iter().map(|finding| doctor.line(finding)).collect(),
+            BRIEF_NOTES_MAX,
+            "more note",
+        )
+    }
+}
+
+/// Returns the place of a note in brief output: the totals, what was lost, other doubts, and then the notes that even a
+/// flawless table gets.
+fn rank(finding: &Finding) -> u8 {
+    use FindingKind::{
+        BrokenOffFile, MissingCapacity, OrphanConstraint, OrphanMachine, SkippedRow, TitleLine,
+    };
+
+    match finding.topic() {
+        Some(Topic::Totals) => 0,
+        None if matches!(finding.kind, SkippedRow | BrokenOffFile) => 1,
+        None if matches!(
+            finding.kind,
+            MissingCapacity | OrphanConstraint | OrphanMachine | TitleLine
+        ) =>
+        {
+            2
+        }
+        None | Some(Topic::Reading) => 3,
+        Some(Topic::Columns) => 4,
+        Some(Topic::UnreadColumns) => 5,
+        Some(Topic::Clock) => 6,
+        Some(Topic::Format) => 7,
     }
 }
 

@@ -31,7 +31,6 @@ pub use crate::run::choices::RulesName;
 pub use crate::run::values::TimeArg;
 pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
 pub use crate::units::{ColumnFormat, Units};
-pub use crate::warnings::{MergedWarnings, is_about_custom_policy, readable};
 use crate::workload;
 
 /// Does the same as [`policy_by_name`], for the released errors that hold an [`UnknownPolicy`].

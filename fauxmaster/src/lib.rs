@@ -70,7 +70,6 @@ mod pack;
 mod placements;
 mod run;
 mod units;
-mod warnings;
 
 pub use compact::{
     CompactError, CompactOptions, CompactRules, Compaction, MachineOrder, PENDING_ALLOWANCE,

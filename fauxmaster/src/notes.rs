@@ -5,6 +5,7 @@
 
 use scheduler::Policy;
 use traces::{Concerns, FindingKind, Trace};
+use warnings::Warning;
 
 use crate::cli::complain;
 use crate::kube;
@@ -32,29 +33,35 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
         Concerns::Borg => has_others,
         Concerns::Kubernetes => has_kubernetes,
     });
-    lines.extend(policies.iter().filter_map(|policy| version_hint(trace, policy)));
+    lines.extend(
+        policies
+            .iter()
+            .filter_map(|policy| version_hint(trace, policy))
+            .map(|hint| hint.to_string()),
+    );
     lines
 }
 
 /// Says so if a policy models another version of Kubernetes than the cluster has.
-pub(crate) fn version_hint(trace: &Trace, policy: &Policy) -> Option<String> {
+pub(crate) fn version_hint(trace: &Trace, policy: &Policy) -> Option<Warning> {
     let (own, modelled, name) = (kube::release_of(&trace.cell)?, policy.release()?, policy.name());
-    let advice = match name.split_once(':') {
+    let fitting_policy = match name.split_once(':') {
         _ if own.minor() == modelled.minor() || kube::real::is_named(name) => return None,
-        _ if !own.is_modelled() && own.minor() != 20 => "which is not modelled".to_owned(),
-        Some((_, file)) if own.is_modelled() => {
-            format!("for which there is --policy kube-{own}:{file}")
-        }
-        _ => format!("for which there is --policy kube-{own}"),
+        _ if !own.is_modelled() && own.minor() != 20 => None,
+        Some((_, file)) if own.is_modelled() => Some(format!("kube-{own}:{file}")),
+        _ => Some(format!("kube-{own}")),
     };
-    Some(format!(
-        "{name} models Kubernetes {modelled}, but the newest kubelet of the cluster is {own}, {advice}"
-    ))
+    Some(Warning::OtherKubernetesRelease {
+        policy: name.to_owned(),
+        modelled: modelled.to_string(),
+        cluster: own.to_string(),
+        fitting_policy,
+    })
 }
 
 /// Prints the notes to stderr, under the name `program`.
 pub fn tell(program: &str, trace: &Trace, policies: &[&Policy], start: Start) {
     for line in notes(trace, policies, start) {
-        complain(program, &anyhow::Error::msg(crate::warnings::readable(&line)));
+        complain(program, &anyhow::Error::msg(line));
     }
 }

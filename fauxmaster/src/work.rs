@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use replay::internal::{Failure, HarmLimits, replay_with_baseline, try_replay};
+use replay::internal::{Failure, HarmLimits, Replayed, replay_with_baseline, try_replay};
 use replay::offered_load::OfferedLoad;
 use replay::speeds::Speeds;
 use replay::steady::Steady;
@@ -18,6 +18,7 @@ use replay::{Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Wh
 use traces::history::{History, HistoryOptions};
 use traces::speeds::WorkUnit;
 use traces::{ReadOptions, Reading, Spool, Trace};
+use warnings::Warning;
 
 pub(crate) use self::fewest::is_enough;
 
@@ -47,7 +48,7 @@ pub struct Work {
     /// The end of the trace itself, if replays have another.
     own_end_us: Option<u64>,
     /// What every report has to say about the workload.
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Warning>,
     pub(crate) has_band_ratios: bool,
     /// Whether reports name the offered load even if it was not set, which takes a replay of its own.
     pub(crate) measures_load: bool,
@@ -195,7 +196,7 @@ impl Work {
         );
         let history = &mut self.recording;
         let ends_later = history.has_steps() && Reading::split(&history.source).1.length.is_none();
-        self.warnings.extend(speeds.apply(history)?);
+        self.warnings.extend(speeds.apply_to(history)?);
         if ends_later {
             let ends_us = history.unhindered_us().into_iter().map(|it| it.1);
             history.end_us = ends_us.filter(|&us| us < u64::MAX).fold(history.end_us, u64::max);
@@ -265,8 +266,7 @@ impl Work {
         self.scenario.is_recorded = true;
         self.scenario.drains = drains && !self.recording.log.starts.is_empty();
         if let count @ 1.. = self.recording.decide_by_starts() {
-            self.warnings
-                .push(format!("{count} of the jobs have no recorded start, and start at once"));
+            self.warnings.push(Warning::JobsWithoutStart { count });
         }
         Ok(())
     }
@@ -283,9 +283,7 @@ impl Work {
         if self.synthetic.is_none() && !self.scenario.is_recorded {
             self.own_end_us = Some(std::mem::replace(&mut self.recording.end_us, until_us));
         } else if self.window_us().1 < until_us {
-            self.warnings.push(
-                "a synthetic trace or a recorded schedule cannot run on to --until".to_owned(),
-            );
+            self.warnings.push(Warning::UntilNotReached);
         }
     }
 
@@ -338,7 +336,9 @@ impl Work {
         pauses: bool,
         paused: Option<Paused>,
     ) -> Result<Report, Unbalanced> {
-        self.try_replay(options, watch, pauses, paused).or_else(Failure::into_partial_report)
+        self.try_replay(options, watch, pauses, paused)
+            .map(|replayed| replayed.report)
+            .or_else(Failure::into_partial_report)
     }
 
     /// Does the same as [`Work::replay`], but returns an error for a replay that had to be stopped. This is unstable.
@@ -349,43 +349,43 @@ impl Work {
         watch: &mut dyn Watch,
         pauses: bool,
         paused: Option<Paused>,
-    ) -> Result<Report, Failure> {
+    ) -> Result<Replayed, Failure> {
         let mut stretches = self.stretches(pauses, paused.as_ref());
-        let mut report = if options.autoscaling.is_some() {
+        let mut replayed = if options.autoscaling.is_some() {
             let mut second = self.stretches(pauses, paused.as_ref().and_then(Paused::baseline));
             let copies: [&mut dyn Stretches; 2] = [stretches.as_mut(), second.as_mut()];
             replay_with_baseline(copies, options, &self.scenario, watch, pauses, paused)?
         } else {
             try_replay(stretches.as_mut(), options, &self.scenario, watch, paused)?
         };
-        report.offered_load = match self.loads.get(&load::follows_usage(options)) {
+        replayed.report.offered_load = match self.loads.get(&load::follows_usage(options)) {
             _ if self.rents(options) => None,
             None if self.measures_load && !watch.is_over() => Some(self.offered_load(options)?),
             known => known.copied(),
         };
-        if let Some((load, wanted)) = report.offered_load.zip(self.wanted_load)
+        if let Some((load, wanted)) = replayed.offered_load.zip(self.wanted_load)
             && (load.value / wanted - 1.0).abs() > 0.01
         {
-            report
-                .warnings
-                .push(format!("the offered load is {:.3} instead of {wanted}", load.value));
+            replayed.warn(Warning::OfferedLoadMissed { load: load.value, wanted });
         }
-        let tail_s = report.end_s - self.own_end_us.unwrap_or(self.window_us().1) as f64 / 1e6;
-        if tail_s > (report.end_s - report.begin_s) / 4.0 {
-            report.warnings.push(format!("averages over time include {:.2} h after the end of the trace, in which nothing arrives", tail_s / 3600.0));
+        let tail_s = replayed.end_s - self.own_end_us.unwrap_or(self.window_us().1) as f64 / 1e6;
+        if tail_s > (replayed.end_s - replayed.begin_s) / 4.0 {
+            replayed.warn(Warning::LongTail { hours: tail_s / 3600.0 });
         }
         // A search ends at the edge of overload, and a batch queue is there to absorb it.
         let is_of_a_log = self.scenario.is_recorded && !self.recording.log.starts.is_empty();
         let queues = is_of_a_log
             || self.recording.gangs
             || self.scenario.queueing.settings.discipline.is_some();
-        let load = report.offered_load.filter(|_| self.scenario.probe.is_none() && !queues);
-        report.warnings.extend(load.and_then(|it| it.warning(&report)));
-        report.warnings.extend(self.warnings.iter().cloned());
-        if self.has_band_ratios {
-            report.accounting = "reclaimed-by-band";
+        let load = replayed.offered_load.filter(|_| self.scenario.probe.is_none() && !queues);
+        let overload = load.and_then(|load| load.overload(&replayed));
+        for warning in overload.into_iter().chain(self.warnings.iter().cloned()) {
+            replayed.warn(warning);
         }
-        Ok(report)
+        if self.has_band_ratios {
+            replayed.report.accounting = "reclaimed-by-band";
+        }
+        Ok(replayed)
     }
 
     /// Returns the work in stretches, from the beginning or from a pause.

@@ -266,7 +266,9 @@ impl Replays {
             if let Some(end_us) = end_us {
                 work.end_drain_at(end_us);
             }
-            Ok(serde_json::to_string(&work.try_replay(&options, &mut agent, false, None)?)?)
+            Ok(serde_json::to_string(
+                &work.try_replay(&options, &mut agent, false, None)?.for_json(),
+            )?)
         })
     }
 }

@@ -8,6 +8,7 @@ use pyo3::prelude::*;
 use traces::events::TaskKey;
 use traces::history::History;
 use traces::internal::{ExtraColumn, ExtraColumns, JOB_IDS};
+use warnings::Warning;
 
 use crate::judge::warn;
 use crate::machines::array;
@@ -109,7 +110,7 @@ impl Extra {
     }
 
     /// Warns of columns whose values would mislead. `is_measured` names the columns that metric functions read.
-    pub(crate) fn warnings(&self, is_measured: impl Fn(&str) -> bool) -> Vec<String> {
+    pub(crate) fn warnings(&self, is_measured: impl Fn(&str) -> bool) -> Vec<Warning> {
         let read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
         let mut warnings = Vec::new();
         for (position, column) in self.columns().iter().enumerate() {
@@ -122,25 +123,14 @@ impl Extra {
         warnings
     }
 
-    fn about_times(&self, column: &ExtraColumn) -> Option<String> {
-        let problem = if column.looks_like_unix_times {
-            "Unix times, but the replay's clock begins at the midnight before the first job"
-        } else if column.looks_like_times && self.has_copies {
-            "points in time, but this replay has copies of jobs that arrive at other times and keep the original's value"
-        } else {
-            return None;
-        };
-        let name = &column.name;
-        Some(format!(
-            "the extra column `{name}` seems to hold {problem}; store the time from the job's submission instead"
-        ))
+    fn about_times(&self, column: &ExtraColumn) -> Option<Warning> {
+        let is_unix = column.looks_like_unix_times;
+        let misleads = is_unix || column.looks_like_times && self.has_copies;
+        misleads.then(|| Warning::ColumnOfTimes { column: column.name.clone(), is_unix })
     }
 }
 
-fn about_odd_value(column: &ExtraColumn) -> Option<String> {
+fn about_odd_value(column: &ExtraColumn) -> Option<Warning> {
     let value = column.odd_value.as_ref()?;
-    Some(format!(
-        "the extra column `{}` is read as text, because of the value {value}",
-        column.name
-    ))
+    Some(Warning::ColumnReadAsText { column: column.name.clone(), value: value.clone() })
 }

@@ -10,6 +10,7 @@ use pyo3::exceptions::{PyException, PyValueError};
 use pyo3::intern;
 use pyo3::prelude::*;
 use scheduler::own::{Asked, Judge, Scene, Stopped, Wanted};
+use warnings::{Spelling, Warning};
 
 use crate::class_check::{ClassCheck, Scored};
 use crate::extra::Extra;
@@ -47,7 +48,7 @@ pub(crate) struct Function {
     /// The spot checks of a function that is asked by class, if they are wanted.
     pub class_check: Option<ClassCheck>,
     /// What these checks have found.
-    class_warning: OnceLock<String>,
+    class_warning: OnceLock<Warning>,
     /// Whether a failed check raises a Python warning at once. Otherwise the caller reports [`Function::warnings`].
     pub warns_at_once: bool,
     /// The extra columns of the replay's job table.
@@ -109,10 +110,12 @@ impl Function {
     }
 
     /// Returns the warnings about the function that have not been raised yet.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
         let Refused { count, names } = self.refused();
-        let refused = names.first().map(|first| {
-            format!("{}: {count} of the plan's placements did not fit, and were refused, first that of task {first}", self.place)
+        let refused = names.first().map(|first| Warning::PlacementsRefused {
+            hook: self.place.to_string(),
+            count: count as u64,
+            first: first.clone(),
         });
         self.class_warning
             .get()
@@ -136,13 +139,9 @@ impl Function {
             answer => answer.map(|(scores, _)| Some(scores)),
         };
         let Some(difference) = check.check(scored, score)? else { return Ok(()) };
-        let warning = self.class_warning.get_or_init(|| {
-            format!(
-                "@fm.by_class changes the decisions of {}: {difference}; a cached score must not depend on other machines \
-                 (as through .max() or .mean()), on earlier calls or on random numbers, so change the score or remove the \
-                 decorator",
-                self.place
-            )
+        let warning = self.class_warning.get_or_init(|| Warning::CachedScoreDiffers {
+            hook: self.place.to_string(),
+            difference: difference.to_string(),
         });
         if self.warns_at_once { warn(py, warning) } else { Ok(()) }
     }
@@ -374,8 +373,10 @@ impl Function {
 }
 
 /// Raises a Python warning at the user's line.
-pub(crate) fn warn(py: Python<'_>, warning: &str) -> PyResult<()> {
-    py.import("fauxmaster._warnings")?.call_method1("warn", (warning,)).map(drop)
+pub(crate) fn warn(py: Python<'_>, warning: &Warning) -> PyResult<()> {
+    py.import("fauxmaster._warnings")?
+        .call_method1("warn", (warning.text(Spelling::Python),))
+        .map(drop)
 }
 
 fn counted(count: usize, what: &str) -> String {

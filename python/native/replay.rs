@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
-use fauxmaster::internal::{Run, RunConfig, is_about_custom_policy, readable};
+use fauxmaster::internal::{Run, RunConfig};
 use fauxmaster::kube::real::RealScheduler;
 use fauxmaster::metrics::CsvRow;
 use fauxmaster::replay::of_replay;
@@ -15,6 +15,7 @@ use replay::speeds::Speeds;
 use replay::{Options, Report, Watch};
 use traces::events::{Happened, TaskKey};
 use traces::history::History;
+use warnings::{Spelling, Warning};
 
 use crate::apart::apart;
 use crate::extra::{Extra, PackedColumn};
@@ -128,20 +129,23 @@ impl<'a> Onlooker<'a> {
     }
 
     /// Returns the warnings about the user's code that a report lacks. `is_measured` is as in [`Extra::warnings`].
-    pub(crate) fn warnings(&self, is_measured: impl Fn(&str) -> bool) -> Vec<String> {
+    pub(crate) fn warnings(&self, is_measured: impl Fn(&str) -> bool) -> Vec<Warning> {
         let of_columns = self.extra.iter().flat_map(|extra| extra.warnings(&is_measured));
         self.judge.into_iter().flat_map(Function::warnings).chain(of_columns).collect()
     }
 
     /// Returns the finished replay for Python. `caveats` are lines for its summary.
-    pub(crate) fn into_replayed(self, report: &Report, caveats: &[&str]) -> PyResult<Replayed> {
-        let warnings = report.warnings.iter().cloned().chain(self.warnings(|_| false));
-        let warnings: Vec<String> = warnings
-            .map(|warning| readable(&warning).replace("add --drain", "add drain=True"))
-            .collect();
+    pub(crate) fn into_replayed(
+        self,
+        report: &replay::internal::Replayed,
+        caveats: &[&str],
+    ) -> PyResult<Replayed> {
+        let warnings: Vec<Warning> =
+            report.warnings.iter().cloned().chain(self.warnings(|_| false)).collect();
+        let text = |warning: &Warning| warning.text(Spelling::Python);
         let mut summary = of_replay(report);
         summary.extend(caveats.iter().map(|caveat| format!("\n{caveat}")));
-        summary.extend(warnings.iter().map(|warning| format!("\nwarning: {warning}")));
+        summary.extend(warnings.iter().map(|warning| format!("\nwarning: {}", text(warning))));
 
         let mut metrics = Rows::default();
         report.metrics.rows().into_iter().for_each(|row| metrics.add(CsvRow::from(row)));
@@ -160,7 +164,7 @@ impl<'a> Onlooker<'a> {
         let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
         let Refused { count, names } = self.judge.map(Function::refused).unwrap_or_default();
         Ok(Replayed {
-            report: serde_json::to_string(report).map_err(wrong)?,
+            report: serde_json::to_string(&report.for_json()).map_err(wrong)?,
             summary,
             notes: Vec::new(),
             refused_count: count,
@@ -168,8 +172,9 @@ impl<'a> Onlooker<'a> {
             tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
             extra_columns: extra.map(Extra::packed).unwrap_or_default(),
             warnings: warnings
-                .into_iter()
-                .filter(|warning| is_about_custom_policy(warning))
+                .iter()
+                .filter(|warning| warning.is_about_custom_policy())
+                .map(text)
                 .collect(),
         })
     }
@@ -337,10 +342,7 @@ fn replayed(
     let (began_us, end_us) = work.window_us();
     onlooker.meter.expect(minutes(end_us - began_us));
     let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
-    let report: Report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
+    let report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
     let notes = traces::internal::own_findings(&work.recording).lines(|_| true);
-    Ok(Replayed {
-        notes: notes.iter().map(|note| readable(note)).collect(),
-        ..onlooker.into_replayed(&report, &run.caveats(report.accounting))?
-    })
+    Ok(Replayed { notes, ..onlooker.into_replayed(&report, &run.caveats(report.accounting))? })
 }

@@ -147,9 +147,11 @@ impl Embedded {
         let is_measured = |column: &str| {
             self.loaded().interpreter.metrics_source.contains(&format!("extra_{column}"))
         };
-        measured.warnings.extend(onlooker.warnings(is_measured));
+        let of_replay = measured.warning_codes.clone();
+        measured.warn(onlooker.warnings(is_measured));
 
         if let Some(report) = onlooker.report.take().filter(|_| !meter.is_stopped()) {
+            let report = replay::internal::Replayed { report, warnings: of_replay };
             let replayed = onlooker.into_replayed(&report, &[])?;
             let numbers: Vec<(String, f64)> = Python::attach(|py| {
                 of_python.call_method1(py, "measure", (replayed,))?.extract(py)

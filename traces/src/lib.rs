@@ -162,6 +162,7 @@ pub mod internal {
     pub use traces_model::events::RunEnd;
     pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
     pub use traces_model::keys::{JOB_IDS, original_job};
+    pub use traces_model::topic::Topic;
     pub use traces_model::usage::curves::UsageStep;
     pub use traces_tables::input::scope::{
         Substitute, note_input, path as input_path, with_inputs,

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use traces_model::doctor::{Doctor, Examiner, ReadOptions};
 use traces_model::error::TraceError;
+use traces_model::topic::Topic;
 use traces_tables::input::{self, InputFile, listed};
 use traces_tables::mapped::{Opening, is_known};
 use traces_tables::records::Records;
@@ -143,7 +144,7 @@ pub(crate) fn tell_format(doctor: &mut Doctor, source: &Source) {
         && format.name != crate::generated::FORMAT.name
     {
         let mut examiner = Examiner::of(std::mem::take(doctor));
-        examiner.tell_once(path, format!("read in the format `{}`", format.name));
+        examiner.tell_once(Topic::Format, path, format!("read in the format `{}`", format.name));
         *doctor = examiner.finish();
     }
 }

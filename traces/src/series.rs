@@ -82,7 +82,7 @@ pub fn read(
                 .map(|column| NamedColumn { series: column.clone(), column })
                 .collect())
         })?;
-    notes.extend(remarks.warnings);
+    notes.extend(warnings::texts(&remarks.warnings));
     Ok(all)
 }
 

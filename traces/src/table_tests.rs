@@ -168,7 +168,7 @@ impl Sample {
         content.dedup();
         Ok(Outcome {
             content: Some(content),
-            said: format!("{}\n{}", notes(&history), warnings.join("\n")),
+            said: format!("{}\n{}", notes(&history), warnings::texts(&warnings).join("\n")),
         })
     }
 

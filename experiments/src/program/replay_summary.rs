@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use fauxmaster::autoscaling::of_autoscaled;
-use fauxmaster::internal::{ASKED_FOR, Detail, Measure, Printed, Run, Units, readable, shortened};
+use fauxmaster::internal::{ASKED_FOR, Detail, Measure, Printed, Run, Units, shortened};
 
 use crate::chart::table::Table;
 use crate::number;
@@ -60,7 +60,7 @@ impl ReplaySummary<'_> {
     pub(super) fn brief(&self, line_count: usize) -> Printed {
         let results = self.results;
         let mut warnings = self.warnings();
-        warnings.extend(self.caveats().iter().map(|caveat| format!("note: {}", readable(caveat))));
+        warnings.extend(self.caveats().iter().map(|caveat| format!("note: {caveat}")));
         let warnings = shortened(warnings, BRIEF_WARNINGS_MAX, "more warning");
 
         let mut closing = self.verdict();

@@ -20,7 +20,7 @@ use crate::manifest::{Experiment, OwnPolicies, Seeds, TraceEntry};
 use crate::plan::{CompareFlags, Plan};
 use crate::presets::{Preset, Unfinished};
 use crate::replay::results::{ReplayResults, ReplayTrace};
-use crate::replay::{ReplayPlan, Replays};
+use crate::replay::{Finished, ReplayPlan, Replays};
 use crate::report::{Report, Writer};
 use crate::results::Results;
 use crate::run::{Run, Watch};
@@ -306,8 +306,8 @@ pub(crate) fn run_replays(
         (Some(out), *threads, engine),
         Bar::new("workloads"),
         run,
-        |(run, explored)| {
-            let results = ReplayResults::of(&run, &work.recording);
+        |Finished { run, warnings, explorer }| {
+            let results = ReplayResults::of(&run, &work.recording).with_warnings(warnings);
             let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
             let seconds = writer.write(Report {
                 experiment: Experiment::Replay,
@@ -315,7 +315,7 @@ pub(crate) fn run_replays(
                 trace: TraceEntry::new(source, sha256, doctor),
                 seeds: plan.seeds(),
                 own_policies: None,
-                contents: replay::output::contents(&run, &results, explored),
+                contents: replay::output::contents(&run, &results, explorer),
                 page: replay::page::content(&results, plan.design()),
             })?;
             let summary = ReplaySummary { results: &results, shared: plan.shared(), out, seconds };
@@ -326,7 +326,7 @@ pub(crate) fn run_replays(
             for warning in &printed.warnings {
                 eprintln!("experiments: {warning}");
             }
-            answer(*json, &results, || printed.text)
+            answer(*json, &results.for_json(), || printed.text)
         },
     )
 }

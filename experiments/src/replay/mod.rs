@@ -29,11 +29,12 @@ use fauxmaster::replay::FactorArg;
 use fauxmaster::scenario::check_recorded;
 use fauxmaster::work::Work;
 use rayon::prelude::*;
-use replay::internal::Failure;
+use replay::internal::{Failure, Replayed};
 use replay::{Options, Report, Scenario, Unbalanced};
 use scheduler::{Accounting, UnknownPolicy};
 use serde::{Deserialize, Serialize};
 use traces::Doctor;
+use warnings::Warning;
 
 use self::design::ReplayDesign;
 use self::results::ReplayResults;
@@ -135,7 +136,7 @@ impl ReplayPlan {
     }
 
     /// Replays the trace's own schedule, if it has one, with the trace unchanged.
-    fn recorded(&self, work: &Work) -> anyhow::Result<Option<Report>> {
+    fn recorded(&self, work: &Work) -> anyhow::Result<Option<Replayed>> {
         let has_starts = self.design.follows_workload && !work.recording.log.starts.is_empty();
         let is_named = self.design.policies.iter().any(|it| it == Scenario::RECORDED);
         if !(has_starts || is_named || traces::traits(&self.run.trace).has_decisions) {
@@ -247,7 +248,7 @@ pub fn run(
     let mut plan = plan.clone();
     plan.design.explore = false;
     let ran = Replays { plan, work }.all(&Runner::new(threads, None)?, progress);
-    ran.map(|it| it.0).map_err(|error| match error.downcast_ref() {
+    ran.map(|finished| finished.run).map_err(|error| match error.downcast_ref() {
         Some(&Failure::Unbalanced(error)) => error.into(),
         _ => error.into(),
     })
@@ -260,6 +261,15 @@ struct Row<'a> {
     run: &'a Run,
     work: &'a Work,
     options: &'a Options,
+}
+
+/// All replays of a plan.
+pub(crate) struct Finished {
+    pub run: ReplayRun,
+    /// For each offered load, the [warnings](results::LoadResults::warnings) of its rows.
+    pub warnings: Vec<Vec<Vec<Warning>>>,
+    /// The page of `--explore`, if the plan asks for it.
+    pub explorer: Option<Output>,
 }
 
 /// A plan with its trace.
@@ -279,7 +289,7 @@ pub(crate) enum Part {
 impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
     type Part = Part;
     /// The reports, or the page of `--explore`.
-    type Outcome = (Vec<Report>, Option<String>);
+    type Outcome = (Vec<Replayed>, Option<String>);
 
     fn inputs(&self) -> (Spec, &str, Vec<String>) {
         let design = &self.plan.design;
@@ -309,10 +319,9 @@ impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
                     plan.prepare(work, plan.run.offered_load.get(load).copied(), draw)?;
                 let reports = plan.rows_of(&prepared).into_par_iter().map(
                     |Row { name, run, work, options }| {
-                        Ok(Report {
-                            policy: name.to_owned(),
-                            ..run.replay(work, options, &mut ())?
-                        })
+                        let mut replayed = run.replay(work, options, &mut ())?;
+                        replayed.report.policy = name.to_owned();
+                        Ok(replayed)
                     },
                 );
                 Ok((reports.collect::<anyhow::Result<_>>()?, None))
@@ -341,26 +350,28 @@ impl Repeatable for Replays<Work> {
         progress: &(dyn Fn(Progress<'_>) + Sync),
         stored: &StoredResults,
     ) -> anyhow::Result<Contents> {
-        let (mut run, explorer) = self.all(runner, progress)?;
+        let Finished { mut run, warnings, explorer } = self.all(runner, progress)?;
         let rows = run.loads.iter_mut().flat_map(|(_, rows)| rows).chain(&mut run.rows);
         for report in rows.flat_map(|row| &mut row.reports).chain(&mut run.recorded) {
-            stored.drop_newer_parts(report);
+            stored.drop_newer_metrics(report);
         }
 
         let trace = &self.work.recording;
         let focus =
             if self.plan.design.follows_workload { Focus::of(trace) } else { Focus::Placement };
-        Ok(output::contents(&run, &ReplayResults::with_focus(&run, trace, focus), explorer))
+        let mut results = ReplayResults::with_focus(&run, trace, focus).with_warnings(warnings);
+        stored.allow_for_uncoded_warnings(&mut results);
+        Ok(output::contents(&run, &results, explorer))
     }
 }
 
 impl<W: Borrow<Work> + Sync> Replays<W> {
-    /// Returns the outcome, and the page of `--explore` if the plan asks for it.
+    /// Does all replays.
     pub(crate) fn all(
         &self,
         runner: &Runner<'_>,
         progress: &(dyn Fn(Progress<'_>) + Sync),
-    ) -> anyhow::Result<(ReplayRun, Option<Output>)> {
+    ) -> anyhow::Result<Finished> {
         let ReplayPlan { flags, design, run, .. } = &self.plan;
         let draws: Vec<u64> = (0..=flags.seeds as u64).collect();
         let workloads = pairs(0..run.offered_load.len().max(1), &draws).into_iter();
@@ -368,16 +379,16 @@ impl<W: Borrow<Work> + Sync> Replays<W> {
             workloads.map(|(load, draw)| Part::Policies(load, draw)).chain([Part::Recorded]);
         let parts: Vec<Part> = parts.chain(design.explore.then_some(Part::Explore)).collect();
         let mut outcomes = runner.outcomes(self, &parts, progress)?;
-        for report in outcomes.iter_mut().flat_map(|it| &mut it.0) {
+        for Replayed { report, .. } in outcomes.iter_mut().flat_map(|it| &mut it.0) {
             // JSON has only the latter.
             report.allocation = report.allocation_by_resource.pair;
         }
         let page = outcomes.pop_if(|_| design.explore).and_then(|it| it.1);
         let recorded = outcomes.pop().and_then(|mut it| it.0.pop());
         let loads = outcomes.chunks(draws.len()).enumerate().map(|(load, by_draw)| {
-            let row = |(index, first): (usize, &Report)| ReplayRow {
+            let row = |(index, first): (usize, &Replayed)| ReplayRow {
                 policy: first.policy.clone(),
-                reports: by_draw.iter().map(|(reports, _)| reports[index].clone()).collect(),
+                reports: by_draw.iter().map(|(reports, _)| reports[index].report.clone()).collect(),
             };
             let rows: Vec<ReplayRow> = by_draw[0].0.iter().enumerate().map(row).collect();
             (run.offered_load.get(load).map(|load| load.0.value()), rows)
@@ -385,7 +396,19 @@ impl<W: Borrow<Work> + Sync> Replays<W> {
         let loads: Vec<_> = loads.collect();
         let (rows, is_generated) =
             (loads[loads.len() - 1].1.clone(), self.work.borrow().is_generated());
-        let run = ReplayRun { flags: flags.clone(), rows, loads, recorded, is_generated };
-        Ok((run, page.map(|it| Output::fixed(explore::EXPLORE_HTML, it.into_bytes()))))
+        let warnings = outcomes.iter().step_by(draws.len()).map(|(rows, _)| {
+            rows.iter().chain(&recorded).map(|row| row.warnings.clone()).collect()
+        });
+        Ok(Finished {
+            warnings: warnings.collect(),
+            run: ReplayRun {
+                flags: flags.clone(),
+                rows,
+                loads,
+                recorded: recorded.map(|replayed| replayed.report),
+                is_generated,
+            },
+            explorer: page.map(|html| Output::fixed(explore::EXPLORE_HTML, html.into_bytes())),
+        })
     }
 }

@@ -102,7 +102,7 @@ pub(crate) fn contents(
 
 fn data(run: &ReplayRun, results: &ReplayResults) -> Vec<Output> {
     vec![
-        Output::fixed(RESULTS_JSON, json(results)),
+        Output::fixed(RESULTS_JSON, json(&results.for_json())),
         Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
         Output::fixed(METRICS_CSV, csv(&metric_rows(run))),
     ]

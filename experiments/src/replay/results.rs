@@ -9,6 +9,7 @@ use replay::metrics::Row;
 use replay::{BandReport, Report, Scenario};
 use serde::Serialize;
 use traces::history::History;
+use warnings::{MergedWarnings, Warning};
 
 use super::effects::{self, Conclusion, Effect};
 use super::{ReplayRow, ReplayRun, verdict};
@@ -63,6 +64,10 @@ pub struct LoadResults {
     pub trust: Option<String>,
     #[serde(skip)]
     pub(crate) focus: Focus,
+    /// The warnings of each report that is [shown](ReplayResults::shown) with this load. They are unknown for results that a
+    /// caller made of bare reports, and for a repetition of results that were stored without codes.
+    #[serde(skip)]
+    pub(crate) warnings: Option<Vec<Vec<Warning>>>,
 }
 
 impl LoadResults {
@@ -77,6 +82,7 @@ impl LoadResults {
                 .collect(),
             verdict: None,
             trust: None,
+            warnings: None,
             focus,
         }
     }
@@ -316,18 +322,52 @@ impl ReplayResults {
         load.rows.iter().chain(&self.recorded).collect()
     }
 
+    /// Gives each offered load the [warnings](LoadResults::warnings) of its rows.
+    pub(crate) fn with_warnings(mut self, by_load: Vec<Vec<Vec<Warning>>>) -> Self {
+        for (load, warnings) in self.loads.iter_mut().zip(by_load) {
+            load.warnings = Some(warnings);
+        }
+        self
+    }
+
+    /// Returns the results as `results.json` has them: with the codes of the warnings in `rows` and `recorded`.
+    pub(crate) fn for_json(&self) -> impl Serialize {
+        #[derive(Serialize)]
+        struct OfRow<'a> {
+            row: &'a str,
+            #[serde(flatten)]
+            warning: &'a Warning,
+        }
+
+        #[derive(Serialize)]
+        struct WithCodes<'a> {
+            #[serde(flatten)]
+            results: &'a ReplayResults,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            warning_codes: Option<Vec<OfRow<'a>>>,
+        }
+
+        let warning_codes = self.loads.last().and_then(|load| {
+            let rows = self.shown(load).into_iter().zip(load.warnings.as_ref()?);
+            let of_rows = rows.flat_map(|(row, warnings)| {
+                warnings.iter().map(|warning| OfRow { row: &row.policy, warning })
+            });
+            Some(of_rows.collect())
+        });
+        WithCodes { results: self, warning_codes }
+    }
+
     /// Returns the warnings of all policies, with the recorded arrivals.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let rows =
-            self.loads.iter().flat_map(|load| load.rows.iter().map(move |row| (load.name(), row)));
-        let last = self.highest();
-        let rows = rows.chain(
-            self.recorded.iter().filter(|_| last.trust.is_some()).map(|it| (last.name(), it)),
-        );
-        let mut merged = fauxmaster::internal::MergedWarnings::default();
-        for (load, row) in rows {
-            let at_load = if self.loads.len() > 1 { format!(" at {load}") } else { String::new() };
-            merged.add(&format!("{}{at_load}", row.policy), &row.warnings);
+        let mut merged = MergedWarnings::default();
+        for (position, load) in self.loads.iter().enumerate() {
+            let at_load =
+                if self.loads.len() > 1 { format!(" at {}", load.name()) } else { String::new() };
+            let shows_record = position + 1 == self.loads.len() && load.trust.is_some();
+            let rows = load.rows.iter().chain(self.recorded.iter().filter(|_| shows_record));
+            for (row, warnings) in rows.zip(load.warnings.iter().flatten()) {
+                merged.add(&format!("{}{at_load}", row.policy), warnings);
+            }
         }
 
         // Only a replay on a fixed set of machines has an offered load.

@@ -30,7 +30,7 @@ pub(crate) trait Repeatable: Preset + Sized {
     fn doctor(&mut self) -> &mut Doctor;
 
     /// Does all runs, and returns the deterministic contents of the report.
-    /// Each replay has to go through [`StoredResults::drop_newer_parts`].
+    /// Each replay has to go through [`StoredResults::drop_newer_metrics`].
     fn contents(
         &self,
         runner: &Runner<'_>,

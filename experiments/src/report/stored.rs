@@ -1,35 +1,24 @@
 //! The `results.json` of a report that is being verified.
 //!
 //! An earlier version may have given fewer notes, warnings and metrics for the same runs. A repetition drops
-//! those that the stored results lack, so that the rest can be compared byte for byte. This is the only place
-//! where a verification compares notes and warnings. The data files of a study hold neither.
+//! those that the stored results lack, so that the rest can be compared byte for byte. Notes and warnings are compared
+//! by their codes and never by their words. The data files of a study hold neither.
 
 use std::path::Path;
 
 use replay::Report;
-use replay::offered_load::OfferedLoad;
+use serde::Deserialize;
 use serde_json::Value;
-use traces::Doctor;
+use traces::{Doctor, Finding};
+use warnings::Warning;
 
 use crate::output::RESULTS_JSON;
-use crate::trace_facts::Finding;
-
-/// Phrases of warnings that released versions did not give. A report without them can still be verified.
-const NEWER_WARNINGS: [&str; 6] = [
-    "--power-model gpu",
-    "look like throughputs",
-    "of the table's kinds",
-    "is read as grams per kWh",
-    "ends before the trace begins",
-    "one value holds in that gap",
-];
+use crate::replay::results::ReplayResults;
 
 /// The results that a report has stored.
 #[derive(Debug)]
 pub(crate) struct StoredResults {
     json: Value,
-    /// `json` as text, in which warnings are searched.
-    text: String,
 }
 
 impl StoredResults {
@@ -37,34 +26,67 @@ impl StoredResults {
     pub(super) fn read(folder: &Path) -> Self {
         let bytes = std::fs::read(folder.join(RESULTS_JSON)).unwrap_or_default();
         let json: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        Self { text: json.to_string(), json }
+        Self { json }
     }
 
-    /// Drops the reader's notes about the trace that the stored results lack.
+    /// Keeps only those of the reader's notes about the trace that the stored results have, by their kind and count.
     pub(super) fn drop_newer_notes(&self, doctor: &mut Doctor) {
         let Some(notes) = self.json["trace"]["doctor"].as_array() else { return };
-        doctor.findings.retain(|finding| {
-            let note = Finding::of(finding).note;
-            notes.iter().any(|stored| stored["note"] == note)
-        });
+        let mut found = std::mem::take(&mut doctor.findings);
+        for stored in notes {
+            let is_same = |finding: &Finding| {
+                stored["kind"] == finding.kind.name() && stored["count"] == finding.count
+            };
+            let position = found.iter().position(is_same);
+            doctor.findings.extend(position.map(|position| found.remove(position)));
+        }
     }
 
-    /// Drops the metrics and warnings of a replay that the version which wrote the results did not have.
-    pub(crate) fn drop_newer_parts(&self, report: &mut Report) {
+    /// Drops the metrics of a replay that the version which wrote the results did not have.
+    pub(crate) fn drop_newer_metrics(&self, report: &mut Report) {
         let Some(keys) = self.json["rows"][0]["metrics"].as_object() else { return };
         report.metrics.retain(|key| keys.contains_key(key));
         if keys.get("wait_s").is_none_or(|wait| wait.get("by_width").is_none()) {
             report.metrics.drop_widths();
         }
-        report.warnings.retain(|warning| {
-            NEWER_WARNINGS
-                .iter()
-                .all(|phrase| !warning.contains(phrase) || self.text.contains(phrase))
-        });
-        let has_peak = self.json["rows"][0].get("peak_offered_load").is_some();
-        if let (Some(load), false) = (&mut report.offered_load, has_peak) {
+        if let Some(load) = report.offered_load.as_mut().filter(|_| !self.has_peak_load()) {
             load.peak = None;
-            report.warnings.retain(|warning| !warning.starts_with(OfferedLoad::OVERLOAD));
         }
+    }
+
+    /// If the stored results have no codes, and their sentences agree with the repetition's warnings, gives the repetition
+    /// those sentences and no codes either. If they disagree, the codes make the two files differ.
+    pub(crate) fn allow_for_uncoded_warnings(&self, results: &mut ReplayResults) {
+        let Some(rows) =
+            self.json["rows"].as_array().filter(|_| self.json["warning_codes"].is_null())
+        else {
+            return;
+        };
+        let stored = rows
+            .iter()
+            .chain([&self.json["recorded"]])
+            .map(|row| Vec::<String>::deserialize(&row["warnings"]).unwrap_or_default());
+        let stored: Vec<Vec<String>> = stored.collect();
+        let Some(load) = results.loads.last_mut() else { return };
+
+        let agrees = |(sentences, warnings): (&Vec<String>, &Vec<Warning>)| {
+            let mut warnings = warnings.clone();
+            warnings.retain(|warning| {
+                self.has_peak_load() || !matches!(warning, Warning::Overload { .. })
+            });
+            warnings::released::agree(sentences, &warnings)
+        };
+        if stored.iter().zip(load.warnings.iter().flatten()).all(agrees) {
+            load.warnings = None;
+            for (report, sentences) in
+                results.rows.iter_mut().chain(&mut results.recorded).zip(stored)
+            {
+                report.warnings = sentences;
+            }
+        }
+    }
+
+    fn has_peak_load(&self) -> bool {
+        self.json["rows"][0].get("peak_offered_load").is_some()
     }
 }

@@ -255,12 +255,12 @@ impl Files {
         for metric in study.study.metrics.iter().filter(|it| !results.has(it)) {
             self.text += &format!("NO VALUES: no finished run has the metric {metric}\n");
         }
-        let mut merged = fauxmaster::internal::MergedWarnings::default();
+        let mut merged = warnings::MergedWarnings::default();
         for configuration in 0..study.requests.len() {
-            let first = results.records(configuration).next().map(|it| it.header().warnings);
+            let first = results.records(configuration).next().map(|it| it.header().warnings());
             let mut warnings = first.unwrap_or_default();
             // These stand at the top of the page.
-            warnings.retain(|warning| !fauxmaster::internal::is_about_custom_policy(warning));
+            warnings.retain(|warning| !warning.is_about_custom_policy());
             merged.add(&design.name(configuration), &warnings);
         }
         let warnings = merged.lines();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use fauxmaster::stats::difference_of;
+use warnings::Warning;
 
 use super::file::{Compare, Error, Statistic};
 use super::plan::Planned;
@@ -149,9 +150,10 @@ impl<'a> Results<'a> {
         self.runs[configuration].iter().flatten().map(|run| run.0)
     }
 
-    /// Whether a run of a configuration saw true run times. Its warning is all that stored runs have of that.
+    /// Whether a run of a configuration saw true run times.
     pub(super) fn is_oracle(&self, configuration: usize) -> bool {
-        self.records(configuration).any(|it| it.line(0).contains(" is an oracle"))
+        self.records(configuration)
+            .any(|record| record.header().warnings().iter().any(Warning::is_oracle))
     }
 
     /// Returns the value of each seed, or its paired difference to the baseline.

@@ -15,6 +15,7 @@ use std::time::Instant;
 use fauxmaster::internal::Coverage;
 use fauxmaster::measure::Measured;
 use serde::{Deserialize, Serialize};
+use warnings::Warning;
 
 use super::lab::{Lab, Request};
 use super::reads::Reads;
@@ -30,7 +31,11 @@ pub(super) struct Header {
     /// The command that repeats it, for people.
     pub command: String,
     pub seconds: f64,
-    pub warnings: Vec<String>,
+    /// The sentences of the warnings, for people. Code uses [`Header::warnings`].
+    #[serde(rename = "warnings")]
+    sentences: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warning_codes: Vec<Warning>,
     /// CPU time for a placement, after a search for the fewest machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decision_s: Option<f64>,
@@ -39,6 +44,13 @@ pub(super) struct Header {
     pub coverage: Option<Coverage>,
     #[serde(default, skip_serializing_if = "Reads::is_empty")]
     pub reads: Reads,
+}
+
+impl Header {
+    /// Returns the warnings of the run, whichever version has stored them.
+    pub(super) fn warnings(&self) -> Vec<Warning> {
+        warnings::released::restore(&self.sentences, &self.warning_codes)
+    }
 }
 
 /// The file of a run.
@@ -61,8 +73,16 @@ impl Record {
         let recorded = earlier.and_then(Self::decisions);
         let began = Instant::now();
         let reads = Mutex::default();
-        let Measured { numbers, curves, warnings, decisions, decision_s, coverage, .. } =
-            lab.reading(|| lab.run(request, seed, recorded, &reads))?;
+        let Measured {
+            numbers,
+            curves,
+            warnings,
+            warning_codes,
+            decisions,
+            decision_s,
+            coverage,
+            ..
+        } = lab.reading(|| lab.run(request, seed, recorded, &reads))?;
         let reads = reads.into_inner().unwrap_or_else(PoisonError::into_inner);
         let seconds = rounded(began.elapsed().as_secs_f64(), 6);
         let command = format!(
@@ -73,7 +93,8 @@ impl Record {
         let header = serde_json::to_string(&Header {
             command,
             seconds,
-            warnings,
+            sentences: warnings,
+            warning_codes,
             decision_s,
             coverage,
             reads,

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fauxmaster::internal::{Coverage, METERED, is_about_custom_policy, readable};
+use fauxmaster::internal::{Coverage, METERED};
+use warnings::Warning;
 
 use super::code::parameter_name;
 use super::plan::{Plan, Planned};
@@ -36,13 +37,11 @@ fn about_custom_policies(plan: &Plan, records: &Records) -> Vec<String> {
     let mut by_subject: BTreeMap<String, Repeated> = BTreeMap::new();
     for unit in plan.units() {
         let warnings =
-            records.get(&unit.id).into_iter().flat_map(|record| record.header().warnings);
-        for warning in warnings.filter(|warning| is_about_custom_policy(warning)) {
-            // Counts and examples follow a colon, and differ from run to run.
-            let subject = warning.split(": ").next().unwrap_or_default().to_owned();
+            records.get(&unit.id).into_iter().flat_map(|record| record.header().warnings());
+        for warning in warnings.filter(Warning::is_about_custom_policy) {
             let first =
-                || Repeated { text: readable(&warning), first_run: unit.name(), run_count: 0 };
-            by_subject.entry(subject).or_insert_with(first).run_count += 1;
+                || Repeated { text: warning.to_string(), first_run: unit.name(), run_count: 0 };
+            by_subject.entry(warning.subject()).or_insert_with(first).run_count += 1;
         }
     }
 

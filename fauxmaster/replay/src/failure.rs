@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use warnings::Warning;
+
+use crate::replayed::Replayed;
 use crate::report::{Report, Unbalanced};
 
 /// Error: a replay has no valid result.
@@ -15,7 +18,7 @@ pub enum Failure {
         /// The cause, for the user.
         message: String,
         /// The report up to the stop.
-        report: Box<Report>,
+        report: Box<Replayed>,
     },
 }
 
@@ -28,9 +31,10 @@ impl Failure {
     pub fn into_partial_report(self) -> Result<Report, Unbalanced> {
         match self {
             Self::Unbalanced(error) => Err(error),
-            Self::Stopped { message, mut report } => {
-                report.warnings.insert(0, message);
-                Ok(*report)
+            Self::Stopped { message, report } => {
+                let Replayed { report, mut warnings } = *report;
+                warnings.insert(0, Warning::Stopped { cause: message });
+                Ok(Replayed::new(report, warnings).report)
             }
         }
     }

@@ -63,19 +63,6 @@ fn allowance(billionths: Option<u32>, amount: u128) -> u128 {
         .map_or(u128::MAX, |billionths| amount.saturating_mul(billionths.into()) / 1_000_000_000)
 }
 
-/// The beginning of the warning that one task decides the result of a search.
-#[doc(hidden)]
-pub const DECIDING_TASK: &str = "one task decides the result";
-
-/// Returns that warning, for a task without which so many machines would be within the tolerance.
-#[must_use]
-#[doc(hidden)]
-pub fn deciding_task_warning(task: &str, machine_count: usize) -> String {
-    format!(
-        "{DECIDING_TASK}: even on {machine_count} machines, the tolerance is exceeded only because of {task}"
-    )
-}
-
 /// Returns the number of machines on which a search looks for a deciding task: a tenth fewer than its result, and at least
 /// two fewer. Returns `None` if the result is closer than that to the bound.
 #[must_use]

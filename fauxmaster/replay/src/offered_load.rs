@@ -7,6 +7,7 @@ use cell::{Cell, Host, MachineId, TaskState};
 use scheduler::Accounting;
 use serde::Serialize;
 use traces_model::history::{History, Outside, What};
+use warnings::Warning;
 
 use crate::draw::Draw;
 use crate::groups::task_of;
@@ -61,22 +62,24 @@ impl OfferedLoad {
     /// Returns a warning if overload explains so much of the waiting that a report says little about placement.
     #[must_use]
     pub fn warning(&self, report: &Report) -> Option<String> {
+        self.overload(report).as_ref().map(Warning::to_string)
+    }
+
+    /// Returns the same warning as a value. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn overload(&self, report: &Report) -> Option<Warning> {
         let shares =
             ["cpu_waiting", "ram_waiting", "gpu_waiting"].map(|it| report.metrics.value(it));
         let waiting = shares.into_iter().flatten().fold(0.0, f64::max);
         // Our choice: a percent of the demand, or most of what waits if that is worth mentioning.
         let decides = self.excess >= 0.01 || self.excess >= 0.001 && self.excess >= waiting / 2.0;
         let peak = self.peak.filter(|_| decides && waiting > 0.0)?;
-        Some(format!(
-            "{}: the offered load peaks at {peak:.2}, and {:.1} % of the demand is above the capacity, so it waits under \
-             any scheduler",
-            Self::OVERLOAD,
-            self.excess * 100.0
-        ))
+        Some(Warning::Overload { peak, excess: self.excess })
     }
 
-    /// How that warning begins.
-    pub const OVERLOAD: &str = "overload decides here, not placement";
+    /// How the [warning](Self::warning) about overload begins.
+    pub const OVERLOAD: &str = "the cell is overloaded, which matters more than placement";
 }
 
 /// Demand against capacity over time, for each account.

@@ -5,8 +5,8 @@
 use std::sync::OnceLock;
 
 use anyhow::Context;
-use replay::internal::Both;
-use replay::{Options, Report, Watch};
+use replay::internal::{Both, Replayed};
+use replay::{Options, Watch};
 use scheduler::Policy;
 
 use crate::measure::{Measured, WithPolicy};
@@ -83,7 +83,7 @@ pub(crate) fn replay(
     work: &Work,
     options: &Options,
     watch: &mut dyn Watch,
-) -> anyhow::Result<Report> {
+) -> anyhow::Result<Replayed> {
     let name = options.policy.name();
     let mut report = None;
     loader(name)?.replay(name, &mut |custom, of_policy| {

@@ -20,8 +20,9 @@ use anyhow::{Context, ensure};
 use cell::{Cell, JobKind};
 use clap::{ArgMatches, Args, FromArgMatches};
 use rand::RngExt;
+use replay::internal::Replayed;
 use replay::offered_load::machine_count;
-use replay::{Options, Report, Watch};
+use replay::{Options, Watch};
 use scheduler::Policy;
 use traces::Trace;
 use xxhash_rust::xxh3::Xxh3;
@@ -31,7 +32,6 @@ pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
 use crate::kube::real::{self, RealScheduler};
 use crate::metered::Coverage;
-use crate::metrics::distinct;
 use crate::ordered::Ordered;
 use crate::run::{Run, RunConfig};
 use crate::transform::{Transform, TransformArgs, compact_with};
@@ -389,7 +389,7 @@ impl Setup {
         let mut best = results
             .remove(&machine_count(&work.recording))
             .expect("the search ends on machines that it has tried");
-        best.warnings = distinct(best.warnings.into_iter().chain(work.warnings));
+        best.warn(work.warnings);
         Ok(best)
     }
 
@@ -446,7 +446,7 @@ impl Setup {
                 let drawn = drawn(trace);
                 let mut measured =
                     values::of_packing(&pack(drawn.as_ref().unwrap_or(trace), &options)?);
-                measured.warnings.extend(notes::version_hint(trace, &options.policy));
+                measured.warn(notes::version_hint(trace, &options.policy));
                 Ok(measured)
             }
             (Shape::Compact(shape, transform), Read::Moment(trace)) => {
@@ -459,8 +459,8 @@ impl Setup {
                 let compacted = compact_with(trace, &options, transform, &|_| ())
                     .map_err(|it| transform.rules.explain(it))?;
                 let mut measured = values::of_compaction(&compacted, trace.cell.machines.len());
-                measured.warnings.extend(compacted.costs.warning(&trace.cell));
-                measured.warnings.extend(notes::version_hint(trace, &options.policy));
+                measured.warn(compacted.costs.warning(&trace.cell));
+                measured.warn(notes::version_hint(trace, &options.policy));
                 Ok(measured)
             }
             _ => panic!("the trace was read for another command"),
@@ -475,7 +475,7 @@ fn options_for_demand(run: &Run, of_policy: &Options) -> anyhow::Result<Options>
 
 /// Returns the numbers of a report, which the observer gets too.
 fn measure_replay(
-    report: &Report,
+    report: &Replayed,
     work: &Work,
     options: &Options,
     watch: &mut dyn Watch,

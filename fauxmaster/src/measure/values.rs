@@ -1,7 +1,9 @@
 //! The numbers and curves of a report, by their [names](super::quantity).
 
 use cell::JobKind;
-use replay::{BandReport, Report};
+use replay::BandReport;
+use replay::internal::Replayed;
+use warnings::Warning;
 
 use crate::Packing;
 use crate::metered::Coverage;
@@ -20,6 +22,9 @@ pub struct Measured {
     pub curves: Vec<Curve>,
     /// Reasons to read them with care.
     pub warnings: Vec<String>,
+    /// The same warnings as values. This is unstable.
+    #[doc(hidden)]
+    pub warning_codes: Vec<Warning>,
     /// The record of a real kube-scheduler, for [`Setup::follow`](super::Setup::follow).
     pub decisions: Option<String>,
     /// After a search by shares of the demand: the CPU time of the run on the fewest machines, for each placement.
@@ -27,6 +32,20 @@ pub struct Measured {
     /// The time and the work of a replay in which idle machines cost money or energy. This is unstable.
     #[doc(hidden)]
     pub coverage: Option<Coverage>,
+}
+
+impl Measured {
+    /// Adds the warnings that the result does not have yet. This is unstable.
+    #[doc(hidden)]
+    pub fn warn(&mut self, warnings: impl IntoIterator<Item = Warning>) {
+        for warning in warnings {
+            if !self.warning_codes.contains(&warning) {
+                self.warnings
+                    .insert(self.warning_codes.len().min(self.warnings.len()), warning.to_string());
+                self.warning_codes.push(warning);
+            }
+        }
+    }
 }
 
 /// The value of a metric.
@@ -93,8 +112,9 @@ const fn side(is_prod: bool) -> &'static str {
     if is_prod { "prod" } else { "non-prod" }
 }
 
-pub(super) fn of_replay(report: &Report) -> Measured {
-    let mut all = Measured { warnings: report.warnings.clone(), ..Measured::default() };
+pub(super) fn of_replay(report: &Replayed) -> Measured {
+    let mut all = Measured::default();
+    all.warn(report.warnings.iter().cloned());
     for row in report.metrics.rows().into_iter().filter(|row| row.by != "user") {
         let group =
             format!("{}{}", if row.by == "width" { super::names::WIDTH } else { "" }, row.group);

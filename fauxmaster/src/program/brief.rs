@@ -1,14 +1,14 @@
 //! The brief output of `fauxmaster replay`: what ran, and the few metrics that matter for the workload.
 
-use replay::Report;
 use replay::metrics::{Row, Unit};
-use terminal::{counted, grouped};
+use replay::{Efficiency, Report};
+use terminal::{counted, grouped, percent};
 
+use crate::autoscaling::tenths;
 use crate::detail::{Printed, shortened};
 use crate::focus::{ASKED_FOR, Focus, Measure};
 use crate::metrics::{accounting, amount, distinct};
 use crate::units::Units;
-use crate::warnings::readable;
 
 /// The range of the number of metrics. Warnings displace metrics down to the minimum.
 const METRIC_COUNT_MIN: usize = 6;
@@ -46,7 +46,7 @@ impl Summary<'_> {
         // Two blank lines surround the metrics, and two lines follow.
         let room = line_count.saturating_sub(heading.len() + 4);
 
-        let caveats = self.caveats.iter().map(|caveat| format!("note: {}", readable(caveat)));
+        let caveats = self.caveats.iter().map(|caveat| format!("note: {caveat}"));
         let messages = warnings.into_iter().chain(caveats).collect();
         let warnings = shortened(messages, room.saturating_sub(METRIC_COUNT_MIN), "more warning");
 
@@ -143,16 +143,19 @@ impl Summary<'_> {
 
     /// Returns what `--scale` or `--auto-limits` saved, and what it cost.
     fn autoscaling(&self) -> Vec<Line> {
-        let wanted =
-            ["OOM events of tasks", "load not served: above limits", "machines that limits fill"];
-        let rows = self.report.autoscaling.iter().flat_map(crate::autoscaling::rows);
-        rows.filter(|[label, ..]| wanted.contains(&label.as_str()))
-            .map(|[label, as_submitted, value]| Line {
-                label: readable(&label),
-                value,
-                remark: format!("without autoscaling: {as_submitted}"),
-            })
-            .collect()
+        let Some(both) = &self.report.autoscaling else { return Vec::new() };
+        let line = |label: &str, of: fn(&Efficiency) -> String| Line {
+            label: label.to_owned(),
+            value: of(&both.autoscaled),
+            remark: format!("without autoscaling: {}", of(&both.as_submitted)),
+        };
+        vec![
+            line("OOM events of tasks", |efficiency| grouped(efficiency.task_shortages)),
+            line("load not served: above limits", |efficiency| {
+                percent(efficiency.load_above_limits)
+            }),
+            line("total limits, in machines", |efficiency| tenths(efficiency.machines)),
+        ]
     }
 
     fn task_counts(&self) -> String {

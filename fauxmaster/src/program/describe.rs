@@ -124,7 +124,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         };
     let notes = doctor.lines(|_| !traces::is_bundled(&recording));
     for note in notes.iter().filter(|_| !args.quiet) {
-        complain(NAME, &anyhow::Error::msg(crate::warnings::readable(note)));
+        complain(NAME, &anyhow::Error::msg(note.clone()));
     }
     let description = description
         .with_context(|| format!("{trace}: nothing happens after the trace's beginning"))?;

@@ -10,18 +10,20 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use replay::internal::Replayed;
 use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use replay::{NeverRan, Options, Paused, Point, Report, Watch};
 use serde::Serialize;
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
-use traces::ReadOptions;
 use traces::events::{Happened, TaskKey};
 use traces::history::History;
 use traces::internal::RunEnd;
 use traces::recorded::Recorded;
 use traces::sample::Sample;
+use traces::{Finding, ReadOptions};
+use warnings::Warning;
 
 use super::NAME;
 use super::brief::Summary;
@@ -38,7 +40,6 @@ use crate::records::CsvFile;
 use crate::replay::{of_point, of_replay_in};
 use crate::run::{Feature, Run, RunConfig};
 use crate::units::Units;
-use crate::warnings::readable;
 use crate::work::Work;
 
 #[derive(Args, Clone, Debug)]
@@ -192,8 +193,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     }
     let mut caveats = run.caveats(report.accounting);
     caveats.extend(run.spreading_caveat(&work.recording, &replay_options));
-    let warnings =
-        report.warnings.iter().map(|warning| format!("warning: {}", readable(warning))).collect();
+    let warnings = report.warnings.iter().map(|warning| format!("warning: {warning}")).collect();
     let printed = if detail == Detail::Brief {
         let focus = Focus::of(&work.recording);
         let summary = Summary {
@@ -245,10 +245,17 @@ fn opening_notes(args: &Arguments, run: &Run, history: &History) -> Vec<String> 
 fn in_full(
     args: &Arguments,
     run: &Run,
-    report: &Report,
+    replayed: &Replayed,
     history: &History,
 ) -> anyhow::Result<String> {
-    let noted = Noted { report, notes: notes(history) };
+    let report = &replayed.report;
+    let doctor = traces::internal::own_findings(history);
+    let noted = Noted {
+        report,
+        warning_codes: &replayed.warnings,
+        notes: doctor.lines(|_| true),
+        note_codes: doctor.findings.iter().map(NoteCode::of).collect(),
+    };
     let units = args.detail.detail(args.json).units();
     if args.config.recorded && history.log.starts.is_empty() && history.cell.kube.is_none() {
         return of_recorded(run, noted, args.json, units);
@@ -261,17 +268,33 @@ fn in_full(
     Ok(if changes.is_empty() { tables } else { format!("changed by{changes}\n{tables}") })
 }
 
-/// A report with what the reader says about its trace.
+/// A report with the codes of its warnings, and with what the reader says about its trace.
 #[derive(Serialize)]
 struct Noted<'a> {
     #[serde(flatten)]
     report: &'a Report,
+    warning_codes: &'a [Warning],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    note_codes: Vec<NoteCode<'a>>,
 }
 
-fn notes(history: &History) -> Vec<String> {
-    traces::internal::own_findings(history).lines(|_| true)
+/// A note of the reader as values.
+#[derive(Serialize)]
+struct NoteCode<'a> {
+    code: &'static str,
+    count: u64,
+    /// The place of the first occurrence.
+    file: &'a str,
+    line: u64,
+}
+
+impl<'a> NoteCode<'a> {
+    fn of(finding: &'a Finding) -> Self {
+        let Finding { count, example, .. } = finding;
+        Self { code: finding.code(), count: *count, file: &example.file, line: example.line }
+    }
 }
 
 /// Returns a progress bar, which shows only on a terminal.

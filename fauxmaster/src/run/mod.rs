@@ -168,7 +168,7 @@ impl Run {
         let all = [
             (
                 is_autoscaled,
-                "Use is a model unless the trace has a table of it; modelled memory is steady, so tasks hardly run short.",
+                "Usage is modelled unless the trace records it; modelled memory is steady, so tasks hardly run short.",
             ),
             (
                 self.scale.is_some(),
@@ -180,7 +180,7 @@ impl Run {
             ),
             (
                 self.pools(),
-                "Where only processors count, they are one pool and a job takes the first free ones; with --per-processor the policy chooses.",
+                "The jobs request only processors, so the placement policy is not used; add --per-processor to use it.",
             ),
         ];
         all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()

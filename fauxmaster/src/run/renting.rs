@@ -9,6 +9,7 @@ use scheduler::ClusterAutoscaler;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use traces::internal::{SeriesOptions, input_path, read_carbon, read_spot_supply};
+use warnings::Warning;
 
 use super::Run;
 use super::exclusions::Feature;
@@ -248,28 +249,23 @@ impl Run {
                 !work.scenario.has_gpu_power
                     && has_terms(|terms| terms.power.is_some())
                     && work.recording.machine_models().any(has_powered_gpus),
-                "the machines have GPUs, but their power follows only the CPU load; to let busy GPUs draw power, add --power-model gpu",
+                Warning::GpusDrawNoPower,
             ),
-            (
-                !rents && has_terms(|terms| terms.is_spare),
-                "without --autoscaler no more machines are rented",
-            ),
-            (
-                rents && !has_market && has_terms(|terms| terms.is_spot),
-                "without --spot-rate or --spot-series no spot machine is taken away",
-            ),
+            (!rents && has_terms(|terms| terms.is_spare), Warning::NoAutoscaler),
+            (rents && !has_market && has_terms(|terms| terms.is_spot), Warning::NoSpotMarket),
             (
                 has_terms(|terms| terms.power.is_some())
                     && has_terms(|terms| terms.power.is_none()),
-                "machines without idle= and peak= count as drawing no power",
+                Warning::MachinesWithoutPower,
             ),
             (
                 has_terms(|terms| terms.price.is_some())
                     && has_terms(|terms| terms.price.is_none()),
-                "machines without a price count as free",
+                Warning::MachinesWithoutPrice,
             ),
         ];
-        work.warnings.extend(doubts.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()));
+        work.warnings
+            .extend(doubts.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)));
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ use cell::JobId;
 use replay::Options;
 use replay::internal::{Outages, redeploy};
 use traces::history::History;
+use warnings::Warning;
 
 use super::values::TimeArg;
 use super::{Run, RunConfig};
@@ -104,10 +105,8 @@ impl Run {
             if self.spread_services
                 && services.iter().all(|&job| history.cell.job(job).tasks.len() < 2)
             {
-                work.warnings.push(if history.gangs && !services.is_empty() {
-                    "--spread-services has no effect beside gangs, where each replica is a job of its own".to_owned()
-                } else {
-                    "--spread-services has no effect, because no service has several tasks".to_owned()
+                work.warnings.push(Warning::NothingToSpread {
+                    is_beside_gangs: history.gangs && !services.is_empty(),
                 });
             }
             self.operations().apply(&mut history.cell, &services);
@@ -117,15 +116,12 @@ impl Run {
             .iter()
             .filter(|options| self.spread_services && !options.policy.abilities().spreads)
         {
-            work.warnings.push(format!(
-                "{} has no term for spreading, so --spread-services does not change its score",
-                options.name()
-            ));
+            work.warnings.push(Warning::NoSpreadingTerm { policy: options.name().to_string() });
         }
 
         if let Some(mean) = self.redeploy {
             if services(history).next().is_none() {
-                work.warnings.push("--redeploy has no effect, because the trace has no service: add a column `service`".to_owned());
+                work.warnings.push(Warning::NothingToRedeploy);
             }
             redeploy(history, mean.micros(), policies[0].seed)
                 .map_err(anyhow::Error::msg)

@@ -8,6 +8,7 @@ use replay::speeds::Speeds;
 use scheduler::queue::DISCIPLINES;
 use sha2::{Digest, Sha256};
 use traces::internal::{Remarks, original_job};
+use warnings::Warning;
 
 use super::Run;
 use super::choices::AfterEvictionName;
@@ -103,16 +104,15 @@ impl Run {
         Ok(())
     }
 
-    pub(super) fn contention_warning(&self, work: &Work) -> Option<&'static str> {
+    pub(super) fn contention_warning(&self, work: &Work) -> Option<Warning> {
         let is_modelled = self.models_usage() || self.autoscaling().is_some();
         match work.recording.usage {
             _ if !self.cpu_contention || self.right_size.is_some() => None,
             Some(ref usage) if usage.has_curves() => None,
-            _ if self.accounting_name() == AccountingName::Limits && !is_modelled => Some(
-                "by limits no policy overcommits a machine, so --cpu-contention needs --usage-ratio or --reclaim to show",
-            ),
-            None if is_modelled => Some("the trace has no usage, so the demand for CPU is a model"),
-            None => Some("the trace has no usage, so every task demands its whole limit of CPU"),
+            _ if self.accounting_name() == AccountingName::Limits && !is_modelled => {
+                Some(Warning::NoOvercommitment)
+            }
+            None => Some(Warning::DemandAssumed { is_modelled }),
             Some(_) => None,
         }
     }

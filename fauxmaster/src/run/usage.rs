@@ -3,10 +3,10 @@
 use anyhow::{Context, ensure};
 use replay::internal::{HarmLimits, right_size, tasks_without_usage};
 use replay::steady::Steady;
-use terminal::counted;
 use traces::ReadOptions;
 use traces::history::HistoryOptions;
 use traces::internal::{read_usage, size_with_usage};
+use warnings::Warning;
 
 use super::Run;
 use crate::work::Work;
@@ -66,11 +66,10 @@ impl Run {
         if let Some(usage) = usage.filter(|usage| usage.has_curves() || !is_modelled)
             && let tasks @ [first, ..] = &*tasks_without_usage(history, usage)
         {
-            work.warnings.push(format!(
-                "no usage is known at the arrival of {}, first {}; until a row says otherwise, such a task uses its whole request",
-                counted(tasks.len(), "task"),
-                history.cell.task_name(*first)
-            ));
+            work.warnings.push(Warning::TasksWithoutUsage {
+                count: tasks.len(),
+                first: history.cell.task_name(*first).to_string(),
+            });
         }
     }
 
@@ -79,10 +78,7 @@ impl Run {
     fn add_unasked_usage(&self, work: &mut Work) {
         let Some(size) = size_with_usage(&self.trace) else { return };
         if size > UNASKED_BYTES_MAX {
-            return work.warnings.push(
-                "the trace's usage is large and was not read: --usage trace adds its metrics"
-                    .to_owned(),
-            );
+            return work.warnings.push(Warning::UsageNotRead);
         }
         let options = HistoryOptions { reads_usage: true, ..self.history_options() };
         match traces::history(&self.trace, ReadOptions { lenient: self.lenient }, options) {
@@ -90,7 +86,7 @@ impl Run {
                 work.scenario.usage_for_metrics = history.usage;
                 work.usage_sha256 = history.sha256;
             }
-            Err(error) => work.warnings.push(format!("the metrics of usage are missing: {error}")),
+            Err(error) => work.warnings.push(Warning::UsageUnreadable { error: error.to_string() }),
         }
     }
 
@@ -144,10 +140,7 @@ impl Run {
         let Some(rule) = self.right_size else { return };
         let unchanged_count = right_size(&mut work.recording, rule.0);
         if unchanged_count > 0 {
-            work.warnings.push(format!(
-                "--right-size leaves {} as submitted, for lack of usage before their arrival",
-                counted(unchanged_count, "task")
-            ));
+            work.warnings.push(Warning::TasksNotRightSized { count: unchanged_count });
         }
     }
 }

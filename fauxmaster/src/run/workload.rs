@@ -1,11 +1,12 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
 use anyhow::Context;
-use replay::internal::draw_priorities;
-use replay::{Options, Report, Watch, what_if};
+use replay::internal::{Replayed, draw_priorities};
+use replay::{Options, Watch, what_if};
 use traces::ReadOptions;
 use traces::history::{HistoryOptions, What};
 use traces::internal::TableOptions;
+use warnings::Warning;
 
 use super::choices::ChildrenName;
 use super::resolve::WARM_UP;
@@ -76,19 +77,17 @@ impl Run {
     fn warn_of_unused_columns(&self, work: &mut Work) {
         let options = self.table_options();
         for (prefix, option, is_given) in [
-            (
-                "catalogue.",
-                "--catalogue",
-                traces::Reading::split(&self.trace).1.catalogue.is_some(),
-            ),
-            ("carbon.", "--carbon", self.carbon.is_some()),
-            ("spot.", "--spot-series", self.spot_series.is_some()),
-            ("speeds.", "--speeds", !self.speeds.is_empty()),
-            ("usage.", "--usage", self.usage_file().is_some()),
+            ("catalogue.", "catalogue", traces::Reading::split(&self.trace).1.catalogue.is_some()),
+            ("carbon.", "carbon", self.carbon.is_some()),
+            ("spot.", "spot-series", self.spot_series.is_some()),
+            ("speeds.", "speeds", !self.speeds.is_empty()),
+            ("usage.", "usage", self.usage_file().is_some()),
         ] {
             if options.mentions(prefix) && !is_given {
-                work.warnings
-                    .push(format!("`{prefix}` in --columns has no effect without {option} FILE"));
+                work.warnings.push(Warning::ColumnsWithoutTable {
+                    prefix: prefix.to_owned(),
+                    option: option.to_owned(),
+                });
             }
         }
     }
@@ -145,7 +144,7 @@ impl Run {
         work: &Work,
         options: &Options,
         watch: &mut dyn Watch,
-    ) -> anyhow::Result<Report> {
+    ) -> anyhow::Result<Replayed> {
         if policy_files::is_named(options.policy.name()) {
             return policy_files::replay(self, work, options, watch);
         }
@@ -208,18 +207,17 @@ impl Run {
     fn warn(&self, work: &mut Work, options: &Options) {
         self.warn_of_unused_columns(work);
         self.warn_of_missing_usage(work);
-        work.warnings.extend(self.contention_warning(work).map(str::to_owned));
+        work.warnings.extend(self.contention_warning(work));
         let has_failures =
             || work.recording.outside.iter().any(|it| matches!(it.what, What::Leave(_)));
         if self.machines_fail.is_some() && !has_failures() {
-            work.warnings
-                .push("the trace has no failures for --machines-fail to multiply; --machine-mtbf adds some".to_owned());
+            work.warnings.push(Warning::NoFailuresToMultiply);
         }
         if real::is_named(options.policy.name())
             && is_of_google(&work.recording.source)
             && self.accounting_name() == AccountingName::Limits
         {
-            work.warnings.push("the real kube-scheduler was charged limits: give the policies that you compare it with --accounting limits too".to_owned());
+            work.warnings.push(Warning::RealSchedulerChargedLimits);
         }
     }
 

@@ -3,10 +3,11 @@
 use anyhow::Context;
 use cell::Cell;
 use replay::fewest::{Probe, probe, search_thoroughly};
-use replay::internal::{DECIDING_TASK, HarmLimits, clearly_fewer};
+use replay::internal::{HarmLimits, Replayed, clearly_fewer};
 use replay::offered_load::resize_cell;
 use replay::synthetic::Synthetic;
 use replay::{Options, Report};
+use warnings::Warning;
 
 use super::Work;
 use super::load::MACHINES_MAX;
@@ -50,7 +51,7 @@ impl Work {
         &mut self,
         options: &Options,
         share: ShareArg,
-        mut replay: impl FnMut(&Self) -> anyhow::Result<Report>,
+        mut replay: impl FnMut(&Self) -> anyhow::Result<Replayed>,
     ) -> anyhow::Result<Option<usize>> {
         let probe = self.measure_demand(options, share)?;
         let on = |count, probe, measures_load| Self {
@@ -73,12 +74,18 @@ impl Work {
         if let Some(fewer) = clearly_fewer(count, probe.lower_bound()).filter(|_| !limits_harm) {
             let report = replay(&on(fewer, probe.seeking_deciding_task(), false))?;
             result.warnings.extend(
-                report.warnings.into_iter().find(|warning| warning.starts_with(DECIDING_TASK)),
+                report
+                    .warnings
+                    .into_iter()
+                    .find(|warning| matches!(warning, Warning::DecidingTask { .. })),
             );
         }
         if found.is_none() {
-            let or_harm = if limits_harm { ", or usage exceeds a limit on harm," } else { "" };
-            result.warnings.push(format!("more than {share} of the demand waits{or_harm} even on {most} machines, where the search ends"));
+            result.warnings.push(Warning::SearchExhausted {
+                tolerance: share.to_string(),
+                machine_count: most,
+                limits_harm,
+            });
         }
         *self = result;
         Ok(found)

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{TraceError, one_line};
 use crate::finding::FindingKind;
 use crate::place::Place;
+use crate::topic::Topic;
 
 /// Options for reading a trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,12 +48,21 @@ impl Finding {
     /// Whether it counts something. If not, its example says how a file was read.
     #[must_use]
     pub fn is_count(&self) -> bool {
-        self.note != TOLD
+        self.topic().is_none()
     }
 
+    /// Returns what a finding that counts nothing is about. This is unstable.
     #[doc(hidden)]
-    pub fn lists_unread_columns(&self) -> bool {
-        !self.is_count() && self.example.detail.starts_with(UNREAD_COLUMNS)
+    #[must_use]
+    pub fn topic(&self) -> Option<Topic> {
+        Topic::of(self.note)
+    }
+
+    /// Returns the stable name of the finding's topic, or else of its kind. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        self.topic().map_or(self.kind.name(), Topic::code)
     }
 }
 
@@ -81,12 +91,6 @@ pub struct Doctor {
     pub unread_files: Vec<String>,
 }
 
-/// The note of a finding that says how a file was read, and counts nothing.
-const TOLD: &str = "how the file is read";
-
-/// Begins the note that lists the columns which are not read.
-const UNREAD_COLUMNS: &str = "unread columns";
-
 /// Maximum number of file names in one line. Our guess at what still reads well.
 const NAMED_MAX: usize = 10;
 
@@ -102,9 +106,12 @@ impl Doctor {
         wanted.map(|finding| self.line(finding)).collect()
     }
 
-    fn line(&self, finding: &Finding) -> String {
+    /// Returns the line of one of the findings. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn line(&self, finding: &Finding) -> String {
         let Finding { kind, count, note, example: Example { file, line, detail } } = finding;
-        if *note == TOLD {
+        if !finding.is_count() {
             return format!("{file}: {detail}");
         }
         if *kind == FindingKind::UnreadFile {
@@ -200,19 +207,24 @@ impl Examiner {
 
     /// Says how a file is read.
     pub fn tell(&mut self, file: &str, text: String) {
+        self.tell_about(Topic::Reading, file, text);
+    }
+
+    /// Says how a file is read, in a note that other code can find by its topic.
+    pub fn tell_about(&mut self, topic: Topic, file: &str, text: String) {
         let (kind, example) = (
             FindingKind::ImputedValue,
             Example { file: file.to_owned(), line: 1, detail: one_line(&text) },
         );
         let at = self.doctor.findings.partition_point(|finding| finding.kind <= kind);
-        self.doctor.findings.insert(at, Finding { kind, count: 1, note: TOLD, example });
+        self.doctor.findings.insert(at, Finding { kind, count: 1, note: topic.note(), example });
     }
 
     /// Says how a file is read, unless the same was said about another one.
-    pub fn tell_once(&mut self, file: &str, text: String) {
+    pub fn tell_once(&mut self, topic: Topic, file: &str, text: String) {
         let text = one_line(&text);
         if self.doctor.findings.iter().all(|it| it.is_count() || it.example.detail != text) {
-            self.tell(file, text);
+            self.tell_about(topic, file, text);
         }
     }
 
@@ -223,7 +235,11 @@ impl Examiner {
         let more =
             if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
         if !named.is_empty() {
-            self.tell_once(file, format!("{UNREAD_COLUMNS}: {}{more}", named.join(", ")));
+            self.tell_once(
+                Topic::UnreadColumns,
+                file,
+                format!("unread columns: {}{more}", named.join(", ")),
+            );
         }
     }
 

@@ -189,7 +189,7 @@ impl FindingKind {
             Self::TimeReversal => "times that run backwards",
             Self::ImputedRow => "rows that the trace's authors put in for lost ones",
             Self::MissingValue => "rows that leave out a capacity or a request",
-            Self::ImputedValue => "values that no row gives, set by the reader",
+            Self::ImputedValue => "missing values, filled in with defaults",
             Self::ClippedValue => "values out of range, brought to the nearest in it",
             Self::SplitJob => "jobs with tasks of several priorities, read as a job a priority",
             Self::MixedFlag => "jobs whose tasks differ in the different-machines flag; it holds",
@@ -212,7 +212,7 @@ impl FindingKind {
             Self::TitleLine => "lines above a table's header, passed over",
             Self::MissingColumn => "columns that are not there",
             Self::MissingCapacity => "machines without a capacity",
-            Self::UnlikelyAmount => "amounts that are hardly meant, read as written",
+            Self::UnlikelyAmount => "implausible values, kept as written",
             Self::WaitingTask => {
                 "tasks that wait at that moment and are left out (--start recorded packs them)"
             }

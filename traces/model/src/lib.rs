@@ -9,7 +9,7 @@
 //! - [`catalogue`]: the machine types that can be rented.
 //! - [`events`], [`scale`]: events in the form and the units of Google's trace of 2011.
 //! - [`recorded`], [`sample`]: the state of a cell after such events, in a few figures.
-//! - [`doctor`], [`finding`]: collect and describe what is odd about a trace.
+//! - [`doctor`], [`finding`], [`topic`]: collect and describe what is odd about a trace.
 //! - [`error`], [`place`]: errors that name the file, the line and the field.
 
 pub mod catalogue;
@@ -28,4 +28,5 @@ pub mod sample;
 pub mod scale;
 pub mod speeds;
 pub mod submissions;
+pub mod topic;
 pub mod usage;

@@ -29,7 +29,8 @@ const SHARED_TASKS_MAX: usize = 8;
 const SHARED_LISTS_MAX: usize = 1 << 16;
 
 /// What readers say about [`Run::Never`].
-pub const NEVER_STARTED: &str = "jobs that never started, held back unless --never-ran offers them";
+pub const NEVER_STARTED: &str =
+    "jobs that never started, held back unless you add --never-ran offer";
 
 /// Behaviour of a job's tasks when they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use cell::{Capacity, Machine};
 use traces_model::error::TraceError;
 use traces_model::history::History;
+use traces_model::topic::Topic;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::units::instant;
 use traces_tables::records::Records;
@@ -42,7 +43,11 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                     file.choice()
                         .into_iter()
                         .for_each(|choice| reader.examiner.tell(&file.label, choice));
-                    reader.examiner.tell(&file.label, machines::summary(&machines));
+                    reader.examiner.tell_about(
+                        Topic::Totals,
+                        &file.label,
+                        machines::summary(&machines),
+                    );
                     machines
                 }
                 None => machine_table::read(reader, &file, &PRESET.machine_defaults())?,

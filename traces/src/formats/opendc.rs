@@ -10,6 +10,7 @@ use serde::Deserialize;
 use traces_model::error::TraceError;
 use traces_model::history::History;
 use traces_model::keys::TaskKey;
+use traces_model::topic::Topic;
 use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
 use traces_tables::input::{InputFile, find_table};
 use traces_tables::records::{Records, parse_json};
@@ -193,6 +194,7 @@ fn hosts(reader: &mut Reader<'_>, path: &Path) -> Result<Vec<Machine>, TraceErro
                 (Some(text), _) => text.replace(' ', "").replace("Bytes", "").replace("bytes", ""),
                 (None, Some(number)) if number >= MIB_COUNT_MAX => {
                     reader.examiner.tell_once(
+                        Topic::Reading,
                         &file.label,
                         format!("a memory of {number} is too large for MiB, and is read as bytes"),
                     );

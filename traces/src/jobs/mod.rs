@@ -33,6 +33,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cell::Machine;
+use traces_model::topic::Topic;
 
 use crate::machines::cluster::of_cluster;
 use crate::machines::{self, features, gpu_types, machine_table};
@@ -73,7 +74,7 @@ pub(crate) fn machines_of(
             .try_for_each(|it| machines::add_node(&mut all, it))
             .map_err(|it| source.error(it))?;
         reader.examiner.tell(conf, format!("its {count} nodes are read as {} machines", all.len()));
-        reader.examiner.tell(conf, machines::summary(&all));
+        reader.examiner.tell_about(Topic::Totals, conf, machines::summary(&all));
         return Ok(all);
     }
     let mut all = stated(reader, table, jobs, preset)?;

@@ -13,6 +13,7 @@ use traces_model::history::ActEnd;
 use traces_model::place::Place;
 use traces_model::scale::priority_of;
 use traces_model::submissions::Run;
+use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, Reach, files_in, label};
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::units::DateOrder;
@@ -312,12 +313,14 @@ impl Jobs {
             has(STEPS) && (!has_times || user.iter().any(|it| it.field == FIELDS[STEPS].name));
         if has_steps {
             examiner.tell_once(
+                Topic::Reading,
                 &file.label,
                 "its work is in steps, so only a replay with --speeds knows its run times"
                     .to_owned(),
             );
         } else if has(STEPS) {
             examiner.tell_once(
+                Topic::Reading,
                 &file.label,
                 "its run times are the work; --columns steps=COLUMN takes the steps".to_owned(),
             );

@@ -8,6 +8,7 @@ use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
+use traces_model::topic::Topic;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::units::Kind;
@@ -131,7 +132,7 @@ pub(crate) fn read(
     } else {
         machines = read_rows(file, &choices(reader)?, defaults, &mut reader.examiner)?;
     }
-    reader.examiner.tell(&file.label, summary(&machines));
+    reader.examiner.tell_about(Topic::Totals, &file.label, summary(&machines));
     Ok(machines)
 }
 
@@ -270,7 +271,7 @@ impl Inventory {
             let rows = "nodes with more GPUs than a machine may have, divided into equal machines";
             let detail = || {
                 let each = gpus / piece_count;
-                let or_more = if gpus % piece_count == 0 {
+                let or_more = if gpus.is_multiple_of(piece_count) {
                     String::new()
                 } else {
                     format!(" or {}", each + 1)

@@ -7,6 +7,7 @@ use traces_model::history::History;
 use traces_tables::input::{self, InputFile};
 use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{Field, Opening, Schema, Table, pasteable, with_date_order, words};
+use warnings::Warning;
 
 use super::{SeriesOptions, TIME_FIELD, clock, read_samples, series_of, value_columns};
 use crate::remarks::Remarks;
@@ -49,16 +50,23 @@ pub fn read_carbon(
         let lacks_unit = table.mapping.lacks_unit(field);
         let samples = read_samples(&mut table, &[field], lacks_unit.then_some(UNIT), examiner)?;
         let peak = samples.rows.iter().map(|sample| sample.values[0]).fold(0.0, f64::max);
-        let doubt = doubt_about_unit(table.mapping.column_name(&table.records, field), peak);
-        Ok((
-            samples,
-            [doubt.filter(|_| lacks_unit && !table.mapping.has(UNIT)), table.advice_about_places()],
-        ))
+        let column = table.mapping.column_name(&table.records, field);
+        let of_unit = doubt_about_unit(column, peak)
+            .filter(|_| lacks_unit && !table.mapping.has(UNIT))
+            .map(|doubt| Warning::CarbonUnitAssumed {
+                file: file.label.to_string(),
+                column: column.to_owned(),
+                doubt,
+            });
+        let of_places = table
+            .advice_about_places()
+            .map(|advice| Warning::TableDoubt { file: file.label.to_string(), advice });
+        Ok((samples, [of_unit, of_places]))
     })?;
 
     let mut remarks = Remarks::of(examiner);
     let warnings = &mut remarks.warnings;
-    warnings.extend(doubts.iter().flatten().map(|doubt| format!("{}: {doubt}", file.label)));
+    warnings.extend(doubts.into_iter().flatten());
     let coverage = clock::set(&mut samples, &file, history, options, warnings)?;
     coverage.warn_of_early_end(warnings);
     coverage.warn_of_gap(warnings);
@@ -112,14 +120,11 @@ fn names_intensity(column: &str) -> bool {
     Kind::Intensity.unit_in_name(column).is_some() || words(column).iter().any(is_telling)
 }
 
+/// Says why a column without a unit may not be in grams per kWh.
 fn doubt_about_unit(column: &str, peak: f64) -> Option<String> {
     let [least, most] = PLAUSIBLE_PEAKS;
-    let read_as = format!("`{column}` is read as grams per kWh");
     let (reason, likely) = if column.contains('/') {
-        return Some(format!(
-            "{read_as}, because its unit is none of {}",
-            Kind::Intensity.unit_names()
-        ));
+        return Some(format!("because its unit is none of {}", Kind::Intensity.unit_names()));
     } else if peak > 0.0 && !(least..=most).contains(&peak) {
         (format!("its highest value is {peak}"), if peak < least { "kg/kWh" } else { "lb/MWh" })
     } else if words(column).iter().any(|word| word == "moer") {
@@ -129,6 +134,6 @@ fn doubt_about_unit(column: &str, peak: f64) -> Option<String> {
     };
     let option = pasteable(column);
     Some(format!(
-        "{read_as}, but {reason}; if its unit is {likely}, add --columns carbon.intensity={option}:{likely}"
+        "but {reason}; if its unit is {likely}, add --columns carbon.intensity={option}:{likely}"
     ))
 }

@@ -7,6 +7,7 @@ use traces_model::error::{TraceError, quoted};
 use traces_model::history::History;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::{look_like_day_numbers, units};
+use warnings::Warning;
 
 use super::{Samples, SeriesOptions};
 use crate::jobs::DATE_US_MIN;
@@ -39,7 +40,7 @@ pub(super) fn set(
     file: &InputFile,
     history: &History,
     options: &SeriesOptions,
-    warnings: &mut Vec<String>,
+    warnings: &mut Vec<Warning>,
 ) -> Result<Coverage, TraceError> {
     let wrong = |problem| TraceError::Unreadable { file: file.label.to_string(), problem };
     let first_us = samples[0].time_us;
@@ -51,17 +52,14 @@ pub(super) fn set(
     });
     let origin_us = match (start_us.transpose()?, history.log.origin_us) {
         (start_us, _) if first_us < DATE_US_MIN => {
-            warnings.extend(start_us.map(|_| {
-                format!("{}: it has no dates, so --series-start does not move it", file.label)
-            }));
+            warnings.extend(
+                start_us.map(|_| Warning::SeriesWithoutDates { file: file.label.to_string() }),
+            );
             0
         }
         (Some(start_us), _) => start_us,
         (None, 0) => {
-            warnings.push(format!(
-                "{}: the trace has no dates, so its clock begins at the first row",
-                file.label
-            ));
+            warnings.push(Warning::TraceWithoutDates { file: file.label.to_string() });
             first_us
         }
         (None, origin_us) => origin_us,
@@ -81,7 +79,9 @@ pub(super) fn set(
             doubt.unwrap_or_else(|| coverage.periods())
         )));
     }
-    warnings.extend(doubt.map(|doubt| format!("{}: {doubt}", file.label)));
+    warnings.extend(
+        doubt.map(|doubt| Warning::TableDoubt { file: file.label.to_string(), advice: doubt }),
+    );
     samples.iter_mut().for_each(|sample| sample.time_us = sample.time_us.saturating_sub(origin_us));
     Ok(coverage)
 }
@@ -122,18 +122,18 @@ impl Coverage {
         )
     }
 
-    pub(super) fn warn_of_early_end(&self, warnings: &mut Vec<String>) {
+    pub(super) fn warn_of_early_end(&self, warnings: &mut Vec<Warning>) {
         if self
             .usual_step_us()
             .is_some_and(|step_us| self.last_us() + step_us <= self.trace_us.start)
         {
-            let (file, periods) = (&self.file, self.periods());
-            warnings.push(format!("{file}: it ends before the trace begins, so its last value holds throughout: {periods}"));
+            let (file, periods) = (self.file.to_string(), self.periods());
+            warnings.push(Warning::SeriesEndsEarly { file, periods });
         }
     }
 
     /// Warns of the longest gap that overlaps the trace.
-    pub(super) fn warn_of_gap(&self, warnings: &mut Vec<String>) {
+    pub(super) fn warn_of_gap(&self, warnings: &mut Vec<Warning>) {
         let Some(step_us) = self.usual_step_us() else { return };
         let gaps = self.times_us.array_windows().filter(|&&[before, after]| {
             after - before > GAP_STEP_COUNT * step_us
@@ -143,8 +143,8 @@ impl Coverage {
         if let Some([before, after]) =
             gaps.max_by_key(|[before, after]| after - before).map(|gap| gap.map(shown))
         {
-            let (file, periods) = (&self.file, self.periods());
-            warnings.push(format!("{file}: it has no row between {before} and {after}, so one value holds in that gap: {periods}"));
+            let (file, periods) = (self.file.to_string(), self.periods());
+            warnings.push(Warning::SeriesGap { file, before, after, periods });
         }
     }
 }

@@ -9,9 +9,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use cell::borglet::ExitCause;
-use cell::live::view::describe_death;
-use cell::live::{DeathCause, EvictCause};
+use cell::internal::Cause;
+use cell::live::EvictCause;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -45,6 +44,7 @@ struct Event {
     job: Option<String>,
     task: Option<String>,
     cause: Option<String>,
+    cause_details: Option<Cause>,
 }
 
 /// A run under way. Dropping it kills the jobs that it has left.
@@ -167,7 +167,7 @@ impl<'a> Running<'a> {
     }
 
     fn hear(&mut self, line: &str, workload: &Workload) -> anyhow::Result<()> {
-        let Event { index, at, what, job, task, cause } =
+        let Event { index, at, what, job, task, cause: why, cause_details: cause } =
             serde_json::from_str(line).context("borgcfg events")?;
         let Some(name) = job.filter(|_| index > self.cell.index) else { return Ok(()) };
         let own = name.strip_prefix(&self.prefix).and_then(|it| it.parse().ok());
@@ -179,14 +179,13 @@ impl<'a> Running<'a> {
             return Ok(());
         };
         let at_s = at.saturating_sub(*self.origin_ms.get_or_insert(at)) as f64 / 1e3;
-        let cause = cause.unwrap_or_default();
-        let is_preempted =
-            [EvictCause::Preempted, EvictCause::GangBroken].iter().any(|it| it.name() == cause);
+        let is_preempted = matches!(
+            cause,
+            Some(Cause::Evicted { eviction: EvictCause::Preempted | EvictCause::GangBroken })
+        );
         // The rest of a gang is killed when one of its tasks reaches the time limit.
-        let is_planned = [DeathCause::Finished, DeathCause::Failed(ExitCause::Stopped)]
-            .into_iter()
-            .chain(workload.jobs[job].spec.run.gang.then_some(DeathCause::Killed))
-            .any(|it| describe_death(&it) == cause);
+        let is_planned = matches!(cause, Some(Cause::Finished | Cause::TimeLimit))
+            || cause == Some(Cause::Killed) && workload.jobs[job].spec.run.gang;
         let index = task.and_then(|it| it.rsplit_once('/')?.1.parse().ok()).unwrap_or(0);
         match &*what {
             "submitted" => self.log.submitted_s[job] = at_s,
@@ -195,7 +194,11 @@ impl<'a> Running<'a> {
             "died" if is_planned => self.log.note((job, index), Step::Ended, at_s),
             "job-finished" | "job-failed" => _ = self.unended.remove(&job),
             "died" | "evicted" | "job-killed" if !is_preempted => {
-                bail!("job {} did not run as planned: {what} {cause}", workload.jobs[job].id)
+                bail!(
+                    "job {} did not run as planned: {what} {}",
+                    workload.jobs[job].id,
+                    why.unwrap_or_default()
+                )
             }
             _ => {}
         }

@@ -66,7 +66,7 @@ pub fn fidelity(
     let site = Site::of(args)?;
     let (run, history) = read(args, &site)?;
     for note in history.doctor.lines(|_| !traces::is_bundled(&run.trace)) {
-        host.note(&fauxmaster::internal::readable(&note));
+        host.note(&note);
     }
     let mut workload = Workload::of(&history, args)?;
     site.adapt(&mut workload)?;

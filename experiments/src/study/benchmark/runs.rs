@@ -1,6 +1,6 @@
 //! The runs of a benchmark's studies as one list.
 
-use replay::internal::DECIDING_TASK;
+use warnings::Warning;
 
 use super::method::Part;
 use super::scorecard::{Found, found};
@@ -21,7 +21,7 @@ pub(super) struct Outcome<'b> {
     pub record: Option<&'b Record>,
     /// The result of the search for the fewest machines, if the run is one.
     pub found: Option<Found>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// Returns all runs, by case, part and entrant.
@@ -41,7 +41,7 @@ pub(super) fn all<'b>(
                     .requests
                     .get(configuration)
                     .and_then(|_| results.records(configuration).next());
-                let warnings = record.map(|record| record.header().warnings).unwrap_or_default();
+                let warnings = record.map(|record| record.header().warnings()).unwrap_or_default();
                 outcomes.push(Outcome {
                     case,
                     part,
@@ -61,7 +61,8 @@ pub(super) fn all<'b>(
 /// Returns a sentence for each run whose result one task decides.
 pub(super) fn deciding_tasks(outcomes: &[Outcome<'_>]) -> Vec<String> {
     let sentence = |Outcome { case, part, entrant, warnings, .. }: &Outcome<'_>| {
-        let warning = warnings.iter().find(|warning| warning.starts_with(DECIDING_TASK))?;
+        let warning =
+            warnings.iter().find(|warning| matches!(warning, Warning::DecidingTask { .. }))?;
         Some(format!(
             "For {} in sample {} of {} at a tolerance of {}, {warning}.",
             entrant.name, part.seed, case.name, part.tolerance

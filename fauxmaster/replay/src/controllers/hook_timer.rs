@@ -6,6 +6,7 @@ use std::time::Duration;
 use cell::{JobId, MachineId};
 use serde::{Deserialize, Serialize};
 use traces_model::history::TaskNumber;
+use warnings::Warning;
 
 use super::{Action, Controller, Prospect, Refused, Saved, Wake};
 use crate::kernel::Kernel;
@@ -129,24 +130,26 @@ impl Controller for HookTimer {
         saved.hook_timer = State { is_due_now: self.is_due_now, refused: self.refused.clone() };
     }
 
-    fn warnings(&self, kernel: &Kernel<'_, '_>) -> Vec<String> {
+    fn warnings(&self, kernel: &Kernel<'_, '_>) -> Vec<Warning> {
         let hooks: Vec<&str> = ["timer", "resize"]
             .into_iter()
             .filter_map(|name| kernel.setup().hook(&[name]))
             .collect();
         let mut warnings = Vec::new();
-        if let Some(Refused { count, first }) = &self.refused
+        if let Some(Refused { count, first, is_of_production }) = &self.refused
             && let Some(hook) = kernel.setup().hook(&["timer", "resize"])
         {
-            let proposals = if self.resize_pause_us.is_some() { "moves or sizes" } else { "moves" };
-            warnings.push(format!(
-                "{hook}: {count} of its {proposals} were refused, first that of task {first}"
-            ));
+            warnings.push(Warning::ProposalsRefused {
+                hook: hook.to_owned(),
+                count: *count,
+                first: first.clone(),
+                has_sizes: self.resize_pause_us.is_some(),
+                needs_priorities: *is_of_production,
+            });
         }
         if kernel.disruptions_are_off() {
             for hook in hooks {
-                warnings
-                    .push(format!("{hook} kept the last tasks from ending, and was switched off"));
+                warnings.push(Warning::HookSwitchedOff { hook: hook.to_owned() });
             }
         }
         warnings
@@ -265,7 +268,7 @@ mod tests {
             bench.pass_at(60);
             assert_eq!(bench.act(), [MOVE, Command::RetryWaiting]);
             bench.save_and_restore();
-            let warning = bench.controller.warnings(bench.kernel).concat();
+            let warning = bench.controller.warnings(bench.kernel)[0].to_string();
             assert!(warning.ends_with("/0, because it does not fit there"), "{warning}");
         });
     }

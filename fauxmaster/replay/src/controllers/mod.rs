@@ -23,6 +23,7 @@ mod testing;
 mod usage_model;
 
 use serde::{Deserialize, Serialize};
+use warnings::Warning;
 
 use crate::kernel::Kernel;
 use crate::kernel::agenda::Moment;
@@ -90,7 +91,7 @@ pub(crate) trait Controller {
     fn save(&self, _saved: &mut Saved) {}
 
     /// Returns the warnings for the report.
-    fn warnings(&self, _kernel: &Kernel<'_, '_>) -> Vec<String> {
+    fn warnings(&self, _kernel: &Kernel<'_, '_>) -> Vec<Warning> {
         Vec::new()
     }
 }
@@ -145,6 +146,9 @@ pub(crate) struct Refused {
     pub count: u64,
     /// The subject of the first command, and the reason.
     pub first: String,
+    /// Whether that reason is that production is never evicted.
+    #[serde(default)]
+    pub is_of_production: bool,
 }
 
 impl Refused {
@@ -153,7 +157,11 @@ impl Refused {
         subject: impl FnOnce() -> String,
         refusal: Refusal,
     ) {
-        let first = || Self { count: 0, first: format!("{}, because {refusal}", subject()) };
+        let first = || Self {
+            count: 0,
+            first: format!("{}, because {refusal}", subject()),
+            is_of_production: matches!(refusal, Refusal::Production),
+        };
         refused.get_or_insert_with(first).count += 1;
     }
 }

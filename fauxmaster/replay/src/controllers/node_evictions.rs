@@ -9,6 +9,7 @@ use cell::internal::RecordedNode;
 use cell::kube::{Taint, TaintEffect};
 use scheduler::kube::taint_toleration::tolerates;
 use traces_model::history::TaskNumber;
+use warnings::Warning;
 
 use super::{Action, Controller, Refused, Saved, Wake};
 use crate::kernel::Kernel;
@@ -168,11 +169,10 @@ impl Controller for NodeEvictions {
         saved.unfinished_drains.clone_from(&self.unfinished);
     }
 
-    fn warnings(&self, _kernel: &Kernel<'_, '_>) -> Vec<String> {
-        let warning = |Refused { count, first }: &Refused| {
-            format!(
-                "drains could not evict {count} of the pods before their nodes were deleted, first {first}"
-            )
+    fn warnings(&self, _kernel: &Kernel<'_, '_>) -> Vec<Warning> {
+        let warning = |Refused { count, first, .. }: &Refused| Warning::DrainsUnfinished {
+            count: *count,
+            first: first.clone(),
         };
         self.unfinished.iter().map(warning).collect()
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use cell::MachineId;
 use serde::{Deserialize, Serialize};
+use warnings::Warning;
 
 use super::{Action, Controller, Saved, Wake};
 use crate::draw::Draw;
@@ -162,9 +163,8 @@ impl Controller for Outages {
         saved.outages.next_failures = self.processes.iter().map(|process| process.next).collect();
     }
 
-    fn warnings(&self, kernel: &Kernel<'_, '_>) -> Vec<String> {
-        let warning = "the last tasks did not end, so machines no longer failed";
-        kernel.disruptions_are_off().then(|| warning.to_owned()).into_iter().collect()
+    fn warnings(&self, kernel: &Kernel<'_, '_>) -> Vec<Warning> {
+        kernel.disruptions_are_off().then_some(Warning::FailuresSwitchedOff).into_iter().collect()
     }
 }
 

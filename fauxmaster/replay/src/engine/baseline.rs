@@ -14,6 +14,7 @@ use super::stretches::{Replay, Stretches};
 use crate::failure::Failure;
 pub use crate::metrics::collectors::efficiency::{Autoscaled, Efficiency};
 use crate::options::Options;
+use crate::replayed::Replayed;
 use crate::report::{Report, Unbalanced};
 use crate::scenario::Scenario;
 use crate::usage::WINDOW_US;
@@ -93,6 +94,7 @@ pub fn replay_autoscaled_scenario(
     watch: &mut dyn Watch,
 ) -> Result<Report, Unbalanced> {
     replay_with_baseline(copies, options, &scenario, watch, false, None)
+        .map(|replayed| replayed.report)
         .or_else(Failure::into_partial_report)
 }
 
@@ -108,14 +110,14 @@ pub fn replay_with_baseline(
     watch: &mut dyn Watch,
     pauses: bool,
     mut paused: Option<Paused>,
-) -> Result<Report, Failure> {
+) -> Result<Replayed, Failure> {
     let with = |rules| Options { autoscaling: Some(rules), ..options.clone() };
     let options = [options.autoscaling.unwrap_or_default(), Autoscaling::default()].map(with);
     let mut latest = paused.as_mut().and_then(|it| it.baseline.take());
     let mut plain = Replay::new(second, &options[1], scenario, latest.as_deref().cloned());
     let mut scaled = Replay::new(first, &options[0], scenario, paused);
     let mut baseline = None;
-    let (report, efficiency) = loop {
+    let (mut replayed, efficiency) = loop {
         if let Some(ended) = scaled.go_on(None, watch)? {
             break ended;
         }
@@ -138,7 +140,8 @@ pub fn replay_with_baseline(
             None => baseline = plain.go_on(end_us, &mut follower)?,
         }
     };
-    Ok(Report { autoscaling: Some(Autoscaled::of([as_submitted, efficiency])), ..report })
+    replayed.report.autoscaling = Some(Autoscaled::of([as_submitted, efficiency]));
+    Ok(replayed)
 }
 
 /// Tells an observer of the baseline as much as its policy needs.

@@ -14,6 +14,7 @@ pub(crate) mod stretches;
 use std::ops::ControlFlow;
 
 use scheduler::PassOptions;
+use warnings::Warning;
 
 use self::drain::Drain;
 use self::paused::Paused;
@@ -23,7 +24,7 @@ use crate::kernel::agenda::{Item, Moment, Timer, Turn};
 use crate::kernel::view::View;
 use crate::kernel::{Kernel, Setup};
 use crate::records::seconds;
-use crate::report::Report;
+use crate::replayed::Replayed;
 use crate::watch::Watch;
 
 /// Why the engine has stopped.
@@ -205,21 +206,19 @@ impl<'a, 'w> Engine<'a, 'w> {
     }
 
     /// Ends the replay, and returns its report.
-    fn finish(mut self) -> Result<Report, Failure> {
-        let mut report = self.kernel.finish()?;
-        let warnings =
+    fn finish(mut self) -> Result<Replayed, Failure> {
+        let Replayed { report, warnings: of_kernel } = self.kernel.finish()?;
+        let of_controllers =
             self.controllers.iter().flat_map(|controller| controller.warnings(&self.kernel));
-        report.warnings.splice(0..0, warnings);
+        let mut report = Replayed::new(report, of_controllers.chain(of_kernel).collect());
 
         let mut failure = self.kernel.violation().map(str::to_owned).or(self.failure);
-        if let Some(Refused { count, first }) = self.mistakes {
-            let message = format!(
-                "the replay refused {count} of its own commands, which is a bug: first {first}"
-            );
+        if let Some(Refused { count, first, .. }) = self.mistakes {
+            let warning = Warning::CommandsRefused { count, first };
             if self.kernel.setup().scenario.checks_invariants {
-                failure.get_or_insert(message);
+                failure.get_or_insert(warning.to_string());
             } else {
-                report.warnings.push(message);
+                report.warn(warning);
             }
         }
         match failure {

@@ -12,6 +12,7 @@ use crate::kernel::{Kernel, Setup};
 use crate::metrics::collectors::efficiency::Efficiency;
 use crate::metrics::packing::Charges;
 use crate::options::Options;
+use crate::replayed::Replayed;
 use crate::report::{Report, Unbalanced};
 use crate::scenario::Scenario;
 use crate::watch::Watch;
@@ -120,7 +121,9 @@ pub fn replay_scenario(
     watch: &mut dyn Watch,
     paused: Option<Paused>,
 ) -> Result<Report, Unbalanced> {
-    try_replay(stretches, options, &scenario, watch, paused).or_else(Failure::into_partial_report)
+    try_replay(stretches, options, &scenario, watch, paused)
+        .map(|replayed| replayed.report)
+        .or_else(Failure::into_partial_report)
 }
 
 /// Does the same as [`replay_scenario`], but returns an error for a replay that had to be stopped.
@@ -136,7 +139,7 @@ pub fn try_replay(
     scenario: &Scenario,
     watch: &mut dyn Watch,
     paused: Option<Paused>,
-) -> Result<Report, Failure> {
+) -> Result<Replayed, Failure> {
     assert!(options.autoscaling.is_none(), "autoscaling needs `replay_autoscaled`");
     let mut replay = Replay::new(stretches, options, scenario, paused);
     loop {
@@ -173,7 +176,7 @@ impl<'s> Replay<'s> {
         &mut self,
         end_us: Option<u64>,
         watch: &mut dyn Watch,
-    ) -> Result<Option<(Report, Efficiency)>, Failure> {
+    ) -> Result<Option<(Replayed, Efficiency)>, Failure> {
         let is_whole = self.stretches.is_whole();
         let mut charges =
             (self.paused.is_none() && !self.options.is_unlimited).then(Charges::default);

@@ -7,6 +7,7 @@ use cell::{Constraint, Host, JobId, Machine, Predicate, Strength, TaskId, TaskSt
 use traces_model::history::History;
 use traces_model::keys::original_job;
 use traces_model::speeds::WorkUnit;
+use warnings::Warning;
 
 use super::classes::Classes;
 use super::{Place, Span, SpeedError, Speeds};
@@ -24,6 +25,15 @@ impl Speeds {
     /// # Errors
     /// If the table says nothing about any job, or about one whose work is in steps.
     pub fn apply(&self, history: &mut History) -> Result<Vec<String>, SpeedError> {
+        self.apply_to(history).map(|warnings| warnings::texts(&warnings))
+    }
+
+    /// Does the same as [`Speeds::apply`], and returns the warnings as values. This is unstable.
+    ///
+    /// # Errors
+    /// As [`Speeds::apply`].
+    #[doc(hidden)]
+    pub fn apply_to(&self, history: &mut History) -> Result<Vec<Warning>, SpeedError> {
         let classes = Classes::new(history, Some(self));
         let mut warnings = self.compare_names(history, &classes)?;
         warnings.extend(self.doubt_about_scale(history, &classes));
@@ -95,7 +105,7 @@ impl Speeds {
     }
 
     /// Warns of a kind whose speeds look like throughputs, although its jobs have durations.
-    fn doubt_about_scale(&self, history: &History, classes: &Classes) -> Option<String> {
+    fn doubt_about_scale(&self, history: &History, classes: &Classes) -> Option<Warning> {
         let profiles =
             (0..history.cell.jobs.len()).map(|job| classes.profile(JobId::from_index(job)));
         let timed = profiles.filter(|profile| profile.unit == WorkUnit::Time);
@@ -116,17 +126,18 @@ impl Speeds {
         })?;
         let [kind, machine_type] =
             [&row.kind, &row.machine_type].map(|name| name.as_deref().unwrap_or("*"));
-        Some(format!(
-            "the speeds of {kind:?} look like throughputs, and on {machine_type:?} they divide its durations by {speed}; name the type \
-             on which the durations were recorded with --speeds-relative-to TYPE, or give the work with --columns steps=COLUMN"
-        ))
+        Some(Warning::SpeedsLikeThroughputs {
+            kind: kind.to_owned(),
+            machine_type: machine_type.to_owned(),
+            speed: *speed,
+        })
     }
 
     fn compare_names(
         &self,
         history: &History,
         classes: &Classes,
-    ) -> Result<Vec<String>, SpeedError> {
+    ) -> Result<Vec<Warning>, SpeedError> {
         let kinds =
             (0..history.cell.jobs.len()).map(|it| classes.profile(JobId::from_index(it)).kind);
         let kinds: BTreeSet<&str> =
@@ -153,28 +164,30 @@ impl Speeds {
         }
         let plain: Vec<_> = kinds.iter().filter(|it| !self.knows(it)).collect();
         let warnings = [
-            plain.first().map(|it| format!("the table has no speed for {} of the kinds, such as {it:?}, so theirs is 1", plain.len())),
-            unknown.first().map(|it| format!("the table has no speed on {} of the machine types, such as {it:?}, so its kinds do not run there", unknown.len())),
+            plain.first().map(|kind| Warning::KindsWithoutSpeed {
+                count: plain.len(),
+                first: kind.to_string(),
+            }),
+            unknown.first().map(|name| Warning::TypesWithoutSpeed {
+                count: unknown.len(),
+                first: name.to_string(),
+            }),
         ];
         // A factor that never applies shows nowhere else.
         let stray = rows.iter().filter(|it| it.is_factor).find_map(|it| {
             let of_type = it.machine_type.as_ref().filter(|it| !classes.types.contains(it));
             of_type.or(it.beside.iter().flatten().find(|it| !kinds.contains(it.as_str())))
         });
-        let stray = stray.map(|it| {
-            format!(
-                "some factors are for a type or a neighbour that the trace lacks, such as {it:?}"
-            )
-        });
+        let stray = stray.map(|name| Warning::UnusedFactors { first: name.clone() });
         let unused: BTreeSet<&str> = self
             .rows
             .keys()
             .filter_map(|row| row.kind.as_deref())
             .filter(|kind| !kinds.contains(kind))
             .collect();
-        let unused = unused.first().map(|first| {
-            format!("no job is of {} of the table's kinds, such as {first:?}", unused.len())
-        });
+        let unused = unused
+            .first()
+            .map(|first| Warning::UnusedKinds { count: unused.len(), first: first.to_string() });
         Ok(warnings
             .into_iter()
             .flatten()
@@ -222,7 +235,7 @@ impl Speeds {
 }
 
 /// Gives each job that cannot run on some type a constraint, and returns warnings.
-fn constrain(history: &mut History, classes: &Classes) -> Vec<String> {
+fn constrain(history: &mut History, classes: &Classes) -> Vec<Warning> {
     let machines = &history.cell.machines;
     let attribute = Machine::TYPE_ATTRIBUTES
         .into_iter()
@@ -261,15 +274,9 @@ fn constrain(history: &mut History, classes: &Classes) -> Vec<String> {
         }));
     }
     let warnings = [
-        (nowhere, "can use no machine type at their size"),
-        (narrowed, "stay off a machine type on which only some of their placements have a speed"),
-        (
-            misplaced,
-            "were recorded where they have no speed, and run there as recorded unless --start empty moves them",
-        ),
+        nowhere.map(|first| Warning::JobsWithoutType { first }),
+        narrowed.map(|first| Warning::JobsKeptOffType { first }),
+        misplaced.map(|first| Warning::JobsRecordedWithoutSpeed { first }),
     ];
-    warnings
-        .into_iter()
-        .filter_map(|(first, text)| Some(format!("jobs such as {} {text}", first?)))
-        .collect()
+    warnings.into_iter().flatten().collect()
 }

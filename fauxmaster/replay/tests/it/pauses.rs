@@ -54,7 +54,7 @@ fn check(history: &History, (options, scenario): &(Options, Scenario), every_us:
                 paused,
             ),
         };
-        (report.unwrap(), log)
+        (report.unwrap().report, log)
     };
     let same = |ours: &[String], theirs: &[String]| {
         ours.iter().zip(theirs).for_each(|(ours, theirs)| assert_eq!(ours, theirs));

@@ -8,6 +8,7 @@ use std::ops::Range;
 use traces_model::doctor::{Examiner, Tally};
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
+use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, Text};
 use traces_tables::rows::{FIELD_BYTES_MAX, Rows, Value, plain, rounded};
 
@@ -529,7 +530,7 @@ impl Rows for Dump<'_> {
         let file = &self.file.label;
         if self.is_inferred {
             let names = self.names.join("|");
-            examiner.tell_once(file, format!("there is no header, and the values show {names}; name others as in --columns user=column2"));
+            examiner.tell_once(Topic::Reading, file, format!("there is no header, and the values show {names}; name others as in --columns user=column2"));
         }
         for (kind, note, tally) in [
             (FindingKind::TitleLine, FindingKind::TitleLine.note(), &mut self.titles),

@@ -93,7 +93,7 @@ fn report_without_room(jobs: &Jobs, job: &JobRow, examiner: &mut Examiner) {
 /// Reports the values that a row lacks, or that are rounded.
 fn report_assumptions(jobs: &Jobs, job: &JobRow, has: Has, examiner: &mut Examiner) {
     let mut remark = |kind, rows| jobs.remark(examiner, kind, rows, job);
-    if job.milli_gpu % 1000 != 0 && (job.milli_gpu > 1000 || job.nodes > 1) {
+    if !job.milli_gpu.is_multiple_of(1000) && (job.milli_gpu > 1000 || job.nodes > 1) {
         remark(
             FindingKind::ClippedValue,
             "jobs with a fraction beyond one GPU, rounded up to whole GPUs",

@@ -6,6 +6,7 @@ use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
+use traces_model::topic::Topic;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::{Conflict, Opening, Schema, TableOptions};
@@ -119,7 +120,7 @@ pub(super) fn read(
         let problem = format!("the catalogue has none that can be had{}", examiner.why_no_rows());
         return Err(table.records.place().field("type", problem));
     }
-    examiner.tell(&file.label, summary(&types));
+    examiner.tell_about(Topic::Totals, &file.label, summary(&types));
     Ok(types)
 }
 

@@ -65,6 +65,8 @@ struct Conf {
     /// What bears on scheduling and is not replayed, and the other parameters that are not read.
     ignored: BTreeSet<String>,
     unread: BTreeSet<String>,
+    /// Those of the ignored keys that nodes have.
+    ignored_of_nodes: BTreeSet<String>,
     file_count: usize,
 }
 
@@ -125,8 +127,7 @@ pub(crate) fn nodes_of(
     );
     let mut conf = Conf::default();
     let nodes = conf.read_nodes(reader, Path::new(&*file.label), file, &file.label)?;
-    let ignored =
-        Vec::from_iter(conf.ignored.iter().filter_map(|key| key.strip_suffix(" of nodes")));
+    let ignored = Vec::from_iter(conf.ignored_of_nodes);
     if !ignored.is_empty() {
         reader.examiner.tell(&file.label, format!("ignored keys of nodes: {}", ignored.join(", ")));
     }
@@ -196,6 +197,7 @@ impl Conf {
         name: &str,
     ) -> Result<Vec<Machine>, TraceError> {
         self.add_file(reader, path, file)?;
+        self.ignored_of_nodes = std::mem::take(&mut self.nodes.ignored_keys);
         let (nodes, unused_count) = std::mem::take(&mut self.nodes).finish()?;
         if unused_count > 0 {
             let note = format!(

@@ -31,6 +31,8 @@ pub(super) struct Nodes {
     defaults: [Values; 2],
     sets: BTreeMap<String, Values>,
     partitions: Vec<(String, String, Place)>,
+    /// The keys of `NodeName` lines that bear on scheduling and are not read.
+    pub(super) ignored_keys: BTreeSet<String>,
 }
 
 impl Nodes {
@@ -59,6 +61,7 @@ impl Nodes {
             let is_usual = is_usual || lower == "state" && at == 0;
             if !is_usual && !read.split(' ').chain(IDLE.split(' ')).any(|it| it == lower) {
                 ignored.insert(format!("{key} of {what}"));
+                self.ignored_keys.extend((at == 0).then(|| key.clone()));
             }
             values.insert(lower, value.clone());
         }

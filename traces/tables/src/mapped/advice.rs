@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use traces_model::doctor::{Examiner, ReadOptions};
 use traces_model::error::{TraceError, quoted};
 use traces_model::place::Place;
+use traces_model::topic::Topic;
 
 use super::Table;
 use super::schema::words;
@@ -141,7 +142,7 @@ impl Table<'_> {
         let fields = 0..self.opening.schema.fields.len();
         for field in fields.filter(|&field| self.mapping.is_open(field) && is_missed(field)) {
             if let Some(advice) = self.advice_for(field) {
-                examiner.tell_once(&self.records.file.label, advice);
+                examiner.tell_once(Topic::Reading, &self.records.file.label, advice);
             }
         }
     }

@@ -22,6 +22,8 @@ pub use self::advice::{Conflict, listed, look_like_day_numbers, pasteable};
 pub use self::choice::TableOptions;
 pub use self::choice::{Choice, SIDE_TABLES};
 pub use self::date_order::{needs_order, with_date_order};
+use traces_model::topic::Topic;
+
 use self::mapping::Mapping;
 pub use self::schema::{Field, KnownLayout, Schema, is_known, words};
 use traces_model::doctor::Examiner;
@@ -233,12 +235,13 @@ impl<'a> Table<'a> {
             if !others.is_empty() {
                 let others = listed(&others);
                 examiner.tell_once(
+                    Topic::Reading,
                     &file.label,
                     format!("the sheet {} is read, and not {others}", quoted(sheet)),
                 );
             }
         }
-        examiner.tell_once(&file.label, format!("columns {columns}"));
+        examiner.tell_once(Topic::Columns, &file.label, format!("columns {columns}"));
         self.records.report_unread(examiner);
     }
 
@@ -267,6 +270,7 @@ impl<'a> Table<'a> {
             };
             if std::mem::take(&mut is_at_units) {
                 examiner.tell_once(
+                    Topic::Reading,
                     &records.file.label,
                     "the row below the header is read as the columns' units".to_owned(),
                 );

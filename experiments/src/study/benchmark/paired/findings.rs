@@ -1,6 +1,7 @@
 //! The sentences that qualify the tables.
 
 use fauxmaster::metrics::distinct;
+use warnings::Warning;
 
 use super::answers::{Answers, MACHINES};
 use super::contest::Contest;
@@ -52,10 +53,9 @@ pub(super) fn listing(beginning: &str, items: impl Iterator<Item = String>) -> O
     (!items.is_empty()).then(|| format!("{beginning}: {}.", items.join(", ")))
 }
 
-fn entrants_warned_of(outcomes: &[Outcome<'_>], text: &str) -> Vec<String> {
-    let warned = outcomes
-        .iter()
-        .filter(|outcome| outcome.warnings.iter().any(|warning| warning.contains(text)));
+/// Returns the names of the entrants of which some run gave such a warning.
+fn entrants_with(outcomes: &[Outcome<'_>], is_wanted: fn(&Warning) -> bool) -> Vec<String> {
+    let warned = outcomes.iter().filter(|outcome| outcome.warnings.iter().any(is_wanted));
     distinct(warned.map(|outcome| outcome.entrant.name.clone()))
 }
 
@@ -76,7 +76,7 @@ pub(super) fn caveats(
         let cases = answers.cases_with_waiting(benchmark, entrant);
         cases.into_iter().map(|case| format!("{} in {}", entrant.name, case.name))
     });
-    let oracles = entrants_warned_of(outcomes, " is an oracle");
+    let oracles = entrants_with(outcomes, Warning::is_oracle);
     let whole_schedulers = benchmark.entrants.iter().filter(|entrant| {
         let has_capacity = searches().any(|contest| contest.field.standing_of(entrant).is_some());
         let is_in_means = has_capacity && benchmark.plain_version_of(entrant).is_none();
@@ -150,7 +150,8 @@ pub(super) fn details(
         priorities::report::behind_random(benchmark, answers),
         listing(
             "These policies have no built-in rule to spread services, so spreading costs them nothing",
-            entrants_warned_of(outcomes, "has no term for spreading").into_iter(),
+            entrants_with(outcomes, |warning| matches!(warning, Warning::NoSpreadingTerm { .. }))
+                .into_iter(),
         ),
         listing(
             "These cases have no usage data, so they cannot measure shortages",

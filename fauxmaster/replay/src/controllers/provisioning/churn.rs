@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use cell::MachineId;
 use serde::{Deserialize, Serialize};
 use traces_model::history::TaskNumber;
+use warnings::Warning;
 
 use crate::kernel::Kernel;
 
@@ -50,11 +51,8 @@ impl Churn {
         self.first_protected.is_some() && kernel.workload_on(machine).any(is_protected)
     }
 
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<Warning> {
         let task = self.first_protected.as_ref()?;
-        Some(format!(
-            "the autoscaler drained task {task} {DRAINS_MAX} times while no task arrived or ended, and then left such tasks \
-             alone; a real autoscaler might go on"
-        ))
+        Some(Warning::DrainLoopStopped { task: task.clone(), drain_count: DRAINS_MAX })
     }
 }

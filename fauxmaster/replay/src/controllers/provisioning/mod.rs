@@ -16,6 +16,7 @@ use scheduler::ClusterAutoscaler;
 use scheduler::internal::{self, Binding, Fleet, Outlook, Proposal, Situation, WaitingTask};
 use serde::{Deserialize, Serialize};
 use traces_model::history::TaskNumber;
+use warnings::Warning;
 
 use self::churn::Churn;
 use super::{Action, Controller, Prospect, Refused, Saved, Wake};
@@ -229,37 +230,33 @@ impl Controller for Provisioning {
         saved.provisioning = self.state.clone();
     }
 
-    fn warnings(&self, kernel: &Kernel<'_, '_>) -> Vec<String> {
+    fn warnings(&self, kernel: &Kernel<'_, '_>) -> Vec<Warning> {
         let mut warnings = Vec::new();
         if let Some(machine_type) = &self.state.fleet.exhausted {
-            warnings.push(format!("the autoscaler reached the `max` of {machine_type}"));
+            warnings.push(Warning::TypeExhausted { machine_type: machine_type.clone() });
         }
-        if let Some(Refused { count, first }) = &self.state.refused
+        if let Some(Refused { count, first, .. }) = &self.state.refused
             && let Some(hook) = kernel.setup().hook(&["provision"])
         {
-            warnings.push(format!(
-                "{hook}: {count} of its orders were refused, first that for {first}"
-            ));
+            warnings.push(Warning::OrdersRefused {
+                hook: hook.to_owned(),
+                count: *count,
+                first: first.clone(),
+            });
         }
         let is_abandoned = |task: &Task| task.is_waiting() && task.is_abandoned;
         if kernel.tasks().any_waiting()
             && !kernel.tasks().iter().any(is_abandoned)
             && !self.could_ever_start_a_task(kernel)
         {
-            warnings.push(
-                "the tasks that still wait could not start even on all machines up to `max`"
-                    .to_owned(),
-            );
+            warnings.push(Warning::TasksBeyondMarket);
         }
         warnings.extend(self.state.churn.warning());
         if self.state.has_outlived_expiry {
-            warnings.push("machines were kept beyond their expiry, for tasks that would otherwise restart for ever".to_owned());
+            warnings.push(Warning::ExpiryIgnored);
         }
         if kernel.disruptions_are_off() {
-            warnings.push(
-                "the last tasks did not end, so their machines were no longer taken away"
-                    .to_owned(),
-            );
+            warnings.push(Warning::InterruptionsSwitchedOff);
         }
         warnings
     }

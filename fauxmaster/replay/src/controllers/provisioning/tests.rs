@@ -60,7 +60,7 @@ fn a_hook_gets_no_more_than_the_spot_supply_and_loses_what_exceeds_it() {
     fixture.with_kernel(|kernel| {
         let mut bench = Bench::new(kernel, make);
         assert_eq!(bench.act(), [Command::Rent(FIRST), Command::Rent(MachineId(1))]);
-        let warning = bench.controller.warnings(bench.kernel).concat();
+        let warning = warnings::texts(&bench.controller.warnings(bench.kernel)).concat();
         assert!(
             warning.contains("1 of its orders") && warning.ends_with("has no more"),
             "{warning}"

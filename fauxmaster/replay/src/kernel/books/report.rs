@@ -12,12 +12,13 @@ use crate::metrics::{Metrics, Source};
 use crate::offered_load::OfferedLoad;
 use crate::options::AfterEviction;
 use crate::records::seconds;
+use crate::replayed::Replayed;
 use crate::report::{self, Allocation, Report, TaskCounts, Unbalanced, ratio};
 use crate::scenario::Scenario;
 
 impl Kernel<'_, '_> {
     /// Checks that no task was lost, censors what has not ended, and returns the report.
-    pub(crate) fn finish(&mut self) -> Result<Report, Unbalanced> {
+    pub(crate) fn finish(&mut self) -> Result<Replayed, Unbalanced> {
         self.session.flush_events();
         self.read_usage();
         if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
@@ -32,9 +33,9 @@ impl Kernel<'_, '_> {
 
         let mut report = make_report(self, tasks);
         report.samples = std::mem::take(&mut self.record.points);
-        report.warnings = warnings(self, &report);
+        let warnings = warnings(self, &report);
         self.emit(Event::Reported(&report.metrics));
-        Ok(report)
+        Ok(Replayed::new(report, warnings))
     }
 }
 
