@@ -10,7 +10,8 @@ use std::path::Path;
 
 use crate::chart::HAS_PDF;
 use crate::manifest::{Manifest, OutputEntry};
-use crate::output::{Output, sha256};
+use crate::output::{Output, RESULTS_JSON, sha256};
+use crate::report::same_apart_from_sentences;
 
 /// Result of comparing a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,6 +122,7 @@ pub fn verify<F>(folder: &Path, manifest: &Manifest<F>, outputs: &[Output]) -> V
 }
 
 /// Compares the `listed` files in `folder` with the deterministic outputs of a new run, byte for byte.
+/// Only the verdicts and answers in `results.json` may be worded differently.
 #[must_use]
 pub fn outcomes(
     folder: &Path,
@@ -182,7 +184,10 @@ fn compare(folder: &Path, listed: &[OutputEntry], output: &Output) -> Finding {
     };
     let listed = listed.iter().find(|entry| entry.name == output.name);
     let is_listed = listed.is_some_and(|entry| entry.sha256 == sha256(&bytes));
-    match (bytes == output.bytes, is_listed) {
+    let may_be_reworded = is_listed && output.name == RESULTS_JSON;
+    let is_same = bytes == output.bytes
+        || may_be_reworded && same_apart_from_sentences(&bytes, &output.bytes);
+    match (is_same, is_listed) {
         (true, true) => Finding::Same,
         (true, false) => Finding::NotListed,
         (false, true) => Finding::Differs,

@@ -3,7 +3,7 @@
 //! A report gets its page by returning a [`Page`], and its verification by returning a [`Repetition`].
 //!
 //! - `page`: the layout. `provenance`: its section on repeating the report. `template`: its engine and style.
-//! - `verification`: compares a folder with a repetition of its runs.
+//! - `verification`: compares a folder with a repetition of its runs. `sentences`: the words that it skips.
 //!
 //! `compare`, `gpu` and `replay` run on one trace, and also share the rest:
 //!
@@ -18,6 +18,7 @@ mod contents;
 mod page;
 mod provenance;
 mod repeatable;
+mod sentences;
 mod stored;
 pub(crate) mod template;
 mod verification;
@@ -27,6 +28,7 @@ pub(crate) use self::contents::{Contents, NamedTable};
 pub(crate) use self::page::{LINES_MAX, MissingRun, Page, ShownFigure, ShownPolicy};
 pub(crate) use self::provenance::{Fact, Provenance, ShownInput, ShownTrace};
 pub(crate) use self::repeatable::{Repeatable, STORED_FLAGS, repeat};
+pub(crate) use self::sentences::same_apart_from_sentences;
 pub(crate) use self::stored::StoredResults;
 pub(crate) use self::verification::{Check, Repetition, note_other_commit, verify};
 pub(crate) use self::writer::{Report, Writer};

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use experiments::output::sha256;
+use serde_json::Value;
 
 use crate::site::Site;
 
@@ -88,13 +89,65 @@ fn check_verification(site: &Site, data_file: &str) {
     fails_as("CHANGED");
 
     // With a matching hash in the manifest, only the new run reveals the change.
-    let manifest = site.read("out/manifest.json");
-    let forged = manifest.replace(&sha256(stored.as_bytes()), &sha256(changed.as_bytes()));
-    site.write("out/manifest.json", &forged);
+    replace_hash(site, &stored, &changed);
     fails_as("DIFFERS");
 
     fs::remove_file(site.path(&path)).unwrap();
     fails_as("MISSING");
+}
+
+/// Makes the manifest list the hash of `changed` in place of the hash of `stored`.
+fn replace_hash(site: &Site, stored: &str, changed: &str) {
+    let manifest = site.read("out/manifest.json");
+    let forged = manifest.replace(&sha256(stored.as_bytes()), &sha256(changed.as_bytes()));
+    site.write("out/manifest.json", &forged);
+}
+
+/// Writes a report with a command, and rewords each of the `sentences`, which are JSON pointers into its results.
+#[track_caller]
+fn check_rewording(command: &str, sentences: &[&str]) {
+    let site = Site::new(STUDY);
+    site.write(CELL_FILE, CELL);
+    site.run(&format!("{command} --out out"));
+    let stored = site.read("out/results.json");
+    let results: Value = serde_json::from_str(&stored).unwrap();
+    let mut reworded = stored.clone();
+    for pointer in sentences {
+        let sentence = results.pointer(pointer).unwrap().to_string();
+        assert!(sentence.starts_with('"') && reworded.contains(&sentence), "{pointer}");
+        reworded = reworded.replace(&sentence, "\"In other words.\"");
+    }
+
+    site.write("out/results.json", &reworded);
+    assert!(site.ends(1, "verify out").0.contains("CHANGED"));
+    replace_hash(&site, &stored, &reworded);
+    assert!(site.run("verify out").ends_with(" files, all the same\n"));
+
+    let miscounted = reworded.replace("\"machine_count\": ", "\"machine_count\": 1");
+    site.write("out/results.json", &miscounted);
+    replace_hash(&site, &reworded, &miscounted);
+    assert!(site.ends(1, "verify out").0.contains("DIFFERS"));
+}
+
+#[test]
+fn a_comparison_is_verified_whatever_the_words_of_its_answers() {
+    check_rewording(
+        "compare --trace cell:<u>.yaml --policies borg-hybrid,kube-default --trials 2",
+        &["/answers/0/sentence", "/answers/1/sentence", "/answers/0/rows/1/verdict"],
+    );
+}
+
+#[test]
+fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts() {
+    check_rewording(
+        "replay --trace swf:log.swf --warm-up 0s --queue fcfs,easy --seeds 0",
+        &[
+            "/conclusions/0/verdict",
+            "/conclusions/0/evidence/0",
+            "/loads/0/verdict",
+            "/loads/0/trust",
+        ],
+    );
 }
 
 #[test]
