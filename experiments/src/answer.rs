@@ -5,6 +5,8 @@
 //! winner only if the paired difference allows it ([`Verdict`]), and otherwise says why there is
 //! none.
 
+use std::cmp::Ordering;
+
 use fauxmaster::stats::Verdict;
 use serde::Serialize;
 
@@ -80,7 +82,7 @@ impl Answer {
                     policy: row.policy.clone(),
                     machines_p90: row.machines.p90,
                     against_borg: pair.as_ref().map(|pair| pair.verdict),
-                    verdict: pair.as_ref().map(in_words),
+                    verdict: borg.and_then(|borg| verdict(table, row, borg)),
                 }
             })
             .collect();
@@ -126,12 +128,12 @@ fn sentence(
     own: &[&RowResult],
 ) -> String {
     let rules = match table.kind {
-        TableKind::Limits => "By limits",
-        TableKind::Reclaimed => "By their own rules",
+        TableKind::Limits => "With every task charged its limit",
+        TableKind::Reclaimed => "With each system’s own queue and accounting",
     };
     let mut text = match borg {
         Some(borg) => format!(
-            "{rules}, this workload needs {} under Borg’s placement ({})",
+            "{rules}, this workload needs {} under Borg-style placement ({})",
             number::counted(borg.machines.p90, "machine"),
             borg.policy
         ),
@@ -162,80 +164,85 @@ fn sentence(
     text
 }
 
-impl Answer {
-    /// Returns the answer as pages and the terminal show it. Its numbers of machines are 90th percentiles and its
-    /// verdicts are about means, so a verdict begins with the difference of those numbers. `results.json` keeps the
-    /// released wording, because `verify` compares its bytes.
-    pub(crate) fn for_display(&self) -> Self {
-        let (mut shown, mut rest) =
-            (Self { sentence: String::new(), ..self.clone() }, &*self.sentence);
-        for row in &mut shown.rows {
-            let Some(verdict) = &mut row.verdict else { continue };
-            let Some((before, after)) = rest.split_once(&*verdict) else { continue };
-            let (own, borg) = (row.machines_p90, self.rows[0].machines_p90);
-            let difference = match own.abs_diff(borg) {
-                0 => "as many".to_owned(),
-                count => format!(
-                    "{} {}",
-                    number::count(count),
-                    if own > borg { "more" } else { "fewer" }
-                ),
-            };
-            *verdict = match verdict.strip_prefix("on average ") {
-                Some(mean) => {
-                    format!("{difference} (trial by trial on average {}", mean.replace(" (", ", "))
-                }
-                None if verdict.ends_with("in every trial") => verdict.clone(),
-                None => format!("{difference} ({verdict})"),
-            }
-            .replace(" interval", " confidence interval");
-            shown.sentence += &format!("{before}{verdict}");
-            rest = after;
-        }
-        shown.sentence = (shown.sentence + rest)
-            .replace("Borg’s placement", "Borg-style placement")
-            .replace("By limits,", "With every task charged its limit,")
-            .replace("By their own rules,", "With each system’s own queue and accounting,");
-        shown
-    }
-}
-
 /// Continues a sentence about a row with the verdict against Borg's best.
 fn against(table: &Table, row: &RowResult, borg: Option<&RowResult>) -> String {
-    let pair = borg.and_then(|borg| table.pair(&row.id, &borg.id));
-    pair.map_or(String::new(), |pair| format!(", {}", in_words(&pair)))
+    let verdict = borg.and_then(|borg| verdict(table, row, borg));
+    verdict.map_or(String::new(), |verdict| format!(", {verdict}"))
+}
+
+/// Puts the verdict on a row against Borg's best in words.
+///
+/// An answer states 90th percentiles, whereas the verdict is about means. So the words begin with the difference of
+/// the percentiles, unless all trials have the same difference.
+fn verdict(table: &Table, row: &RowResult, borg: &RowResult) -> Option<String> {
+    let pair = table.pair(&row.id, &borg.id)?;
+    let count = number::count(row.machines.p90.abs_diff(borg.machines.p90));
+    let difference = match row.machines.p90.cmp(&borg.machines.p90) {
+        Ordering::Less => format!("{count} fewer"),
+        Ordering::Equal => "as many".to_owned(),
+        Ordering::Greater => format!("{count} more"),
+    };
+    Some(match Wording::of(&pair) {
+        Wording::OfEveryTrial(words) => words,
+        Wording::Undecided(words) => format!("{difference} ({words})"),
+        Wording::OnAverage { mean, interval } => {
+            format!("{difference} (trial by trial on average {mean}, {interval})")
+        }
+    })
 }
 
 /// Puts the verdict on a pair's first row in words, with the numbers that it rests on.
 #[must_use]
 pub fn in_words(pair: &Pair) -> String {
-    let machines = number::decimal(pair.mean_difference.abs(), 0);
-    match (pair.verdict, pair.interval) {
-        (Verdict::TooFewTrials, _) | (_, None) => {
-            "no winner: one trial gives no interval".to_owned()
-        }
-        (Verdict::NoDifference, _) => "no winner: the same in every trial".to_owned(),
-        (Verdict::IntervalSpansZero, Some(interval)) => format!(
-            "no winner: the 95 % interval of the difference, {} to {}, spans 0",
-            number::signed(interval.low, 1),
-            number::signed(interval.high, 1)
-        ),
-        (Verdict::NotAfterCorrection, Some(_)) => format!(
-            "no winner: the difference does not survive the correction for the number of pairs, \
-             p {}",
-            p_in_words(pair.p_holm)
-        ),
-        (Verdict::FirstNeedsFewer | Verdict::SecondNeedsFewer, Some(interval)) => {
-            let more = if pair.mean_difference < 0.0 { "fewer" } else { "more" };
-            let (low, high) = (interval.low.abs(), interval.high.abs());
-            if pair.constant {
-                format!("{machines} {more} in every trial")
-            } else {
-                format!(
-                    "on average {machines} {more} (95 % interval {} to {})",
+    match Wording::of(pair) {
+        Wording::OfEveryTrial(words) | Wording::Undecided(words) => words,
+        Wording::OnAverage { mean, interval } => format!("on average {mean} ({interval})"),
+    }
+}
+
+/// The phrases of the verdict on a pair's first row.
+enum Wording {
+    /// All trials have the same difference, which may be 0.
+    OfEveryTrial(String),
+    /// The trials do not show a winner.
+    Undecided(String),
+    /// One row wins, by a difference that varies between the trials.
+    OnAverage { mean: String, interval: String },
+}
+
+impl Wording {
+    fn of(pair: &Pair) -> Self {
+        match (pair.verdict, pair.interval) {
+            (Verdict::TooFewTrials, _) | (_, None) => {
+                Self::Undecided("no winner: one trial gives no confidence interval".to_owned())
+            }
+            (Verdict::NoDifference, _) => {
+                Self::OfEveryTrial("no winner: the same in every trial".to_owned())
+            }
+            (Verdict::IntervalSpansZero, Some(interval)) => Self::Undecided(format!(
+                "no winner: the 95 % confidence interval of the difference, {} to {}, spans 0",
+                number::signed(interval.low, 1),
+                number::signed(interval.high, 1)
+            )),
+            (Verdict::NotAfterCorrection, Some(_)) => Self::Undecided(format!(
+                "no winner: the difference does not survive the correction for the number of pairs, \
+                 p {}",
+                p_in_words(pair.p_holm)
+            )),
+            (Verdict::FirstNeedsFewer | Verdict::SecondNeedsFewer, Some(interval)) => {
+                let machines = number::decimal(pair.mean_difference.abs(), 0);
+                let direction = if pair.mean_difference < 0.0 { "fewer" } else { "more" };
+                let mean = format!("{machines} {direction}");
+                if pair.constant {
+                    return Self::OfEveryTrial(format!("{mean} in every trial"));
+                }
+                let (low, high) = (interval.low.abs(), interval.high.abs());
+                let interval = format!(
+                    "95 % confidence interval {} to {}",
                     number::decimal(low.min(high), 0),
                     number::decimal(low.max(high), 0)
-                )
+                );
+                Self::OnAverage { mean, interval }
             }
         }
     }
@@ -273,9 +280,8 @@ mod tests {
     #[test]
     fn a_difference_beside_two_numbers_is_their_difference() {
         for answer in &Results::of(&example::run()).answers {
-            let shown = answer.for_display();
-            for row in &shown.rows[1..] {
-                let difference = row.machines_p90.abs_diff(shown.rows[0].machines_p90);
+            for row in &answer.rows[1..] {
+                let difference = row.machines_p90.abs_diff(answer.rows[0].machines_p90);
                 let (verdict, machines) = (row.verdict.as_ref().unwrap(), row.machines_p90);
                 let begins = if difference == 0 {
                     "as many".to_owned()
@@ -283,8 +289,8 @@ mod tests {
                     number::count(difference) + " "
                 };
                 assert!(verdict.starts_with(&begins), "{verdict}");
-                let (before, _) = shown.sentence.split_once(verdict).unwrap();
-                assert!(before.contains(&number::count(machines)), "{}", shown.sentence);
+                let (before, _) = answer.sentence.split_once(verdict).unwrap();
+                assert!(before.contains(&number::count(machines)), "{}", answer.sentence);
             }
         }
     }
@@ -296,7 +302,7 @@ mod tests {
         let results = Results::of(&example::run_with(flags));
         for answer in &results.answers {
             assert!(answer.sentence.contains("no winner"), "{}", answer.sentence);
-            assert!(!answer.sentence.contains("more"), "{}", answer.sentence);
+            assert!(!answer.sentence.contains("on average"), "{}", answer.sentence);
         }
     }
 
@@ -329,7 +335,7 @@ mod tests {
         let check = |pair: &Pair, expected: &str| assert_eq!(in_words(pair), expected);
         check(
             &pair(Verdict::IntervalSpansZero, -2.0, 10.5),
-            "no winner: the 95 % interval of the difference, −2.0 to +10.5, spans 0",
+            "no winner: the 95 % confidence interval of the difference, −2.0 to +10.5, spans 0",
         );
         check(
             &pair(Verdict::NotAfterCorrection, 2.0, 10.0),
@@ -338,7 +344,7 @@ mod tests {
         );
         check(
             &pair(Verdict::FirstNeedsFewer, -1200.0, -1000.0),
-            "on average 1,100 fewer (95 % interval 1,000 to 1,200)",
+            "on average 1,100 fewer (95 % confidence interval 1,000 to 1,200)",
         );
         check(&pair(Verdict::SecondNeedsFewer, 7.0, 7.0), "7 more in every trial");
     }

@@ -13,7 +13,6 @@ use scheduler::UsageRatio;
 use serde::Serialize;
 
 use crate::agreement::Agreement;
-use crate::answer::Answer;
 use crate::answer::detail;
 use crate::gpu::report::GpuReport;
 use crate::manifest::Manifest;
@@ -67,7 +66,6 @@ pub(crate) fn content(run: &Run, results: &Results, gpu: Option<&GpuReport>) -> 
     });
     let context = Context {
         results,
-        answers: results.answers.iter().map(Answer::for_display).collect(),
         tables,
         sweep_columns: sweep_columns.collect(),
         sweep_figure: FigureKind::Sweep.file_name(),
@@ -89,7 +87,6 @@ pub(crate) fn content(run: &Run, results: &Results, gpu: Option<&GpuReport>) -> 
 #[derive(Debug, Serialize)]
 struct Context<'a> {
     results: &'a Results,
-    answers: Vec<Answer>,
     tables: Vec<TableView<'a>>,
     /// The lines of the title of each usage ratio's column.
     sweep_columns: Vec<Vec<String>>,
@@ -340,7 +337,7 @@ mod tests {
     fn the_page_answers_the_question_and_tells_how() {
         let (results, page) = page_of(&example::run());
         for answer in &results.answers {
-            let sentence = crate::svg::escape(&answer.for_display().sentence);
+            let sentence = crate::svg::escape(&answer.sentence);
             assert!(page.contains(&sentence), "{sentence}");
         }
         for part in [

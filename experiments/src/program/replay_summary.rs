@@ -10,7 +10,7 @@ use crate::number;
 use crate::output::PAGE;
 use crate::replay::results::ReplayResults;
 use crate::replay::table;
-use crate::replay::verdict::{decisive, for_display, row_of};
+use crate::replay::verdict::{decisive, row_of};
 
 /// Lines of a table that are not rows: two lines of headings and three rules.
 const TABLE_FRAME_LINES: usize = 5;
@@ -52,7 +52,6 @@ impl ReplaySummary<'_> {
             number::decimal(self.seconds, 1),
             self.out.join(PAGE).display()
         );
-        let text = if detail == Detail::Piped { text } else { for_display(&text, &results.loads) };
         Printed { text, warnings: self.warnings() }
     }
 
@@ -92,7 +91,7 @@ impl ReplaySummary<'_> {
         }
         let what = format!("Replayed {}.", results.trace.source.replace(char::is_control, " "));
         let lines = [vec![what, setting, narrow(&main)], remarks, closing].concat();
-        Printed { text: for_display(&lines.join("\n"), &results.loads) + "\n", warnings }
+        Printed { text: lines.join("\n") + "\n", warnings }
     }
 
     fn deciding_metric(&self) -> Measure {

@@ -186,7 +186,7 @@ pub(crate) fn summary(run: &Run, results: &Results, out: &Path, seconds: f64) ->
         text.push_str(&format!("{title}\n{}\n\n", summary_table(table, measured)));
     }
     for answer in &results.answers {
-        text.push_str(&format!("{}\n", answer.for_display().sentence));
+        text.push_str(&format!("{}\n", answer.sentence));
     }
     text.push_str(&format!(
         "\n{} per row, seed {}, {} s; the page: {}\n",

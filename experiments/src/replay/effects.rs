@@ -121,43 +121,33 @@ impl Effect {
 
     /// Formats the difference with its interval, in the unit of a table's column.
     pub(crate) fn shown_in(&self, format: ColumnFormat) -> String {
+        // A difference of shares is in percentage points.
+        let (scale, unit, points) = if self.unit == Unit::Share {
+            (100.0, Unit::Number, " points")
+        } else {
+            (1.0, self.unit, "")
+        };
         let signed = |value: f64| {
-            format!(
-                "{}{}",
-                if value > 0.0 { "+" } else { "" },
-                format.amount(value, self.unit).trim_end_matches(" %")
-            )
+            format!("{}{}", if value > 0.0 { "+" } else { "" }, format.amount(value * scale, unit))
         };
         let interval =
             self.interval.map(|it| format!(" [{}, {}]", signed(it.low), signed(it.high)));
-        let points = if self.unit == Unit::Share { " points" } else { "" };
         format!("{}{points}{}", signed(self.difference), interval.unwrap_or_default())
     }
 
+    /// Formats the first policy's value and this policy's value. Two durations get the same unit.
+    pub(super) fn amounts(&self) -> [String; 2] {
+        self.values.map(|value| self.format().amount(value, self.unit))
+    }
+
+    /// Formats both values, and their difference with its interval.
     pub(super) fn against(&self) -> String {
-        self.against_in(ColumnFormat::default())
+        let [first, own] = self.amounts();
+        format!("{own} against {first}, {}", self.shown_in(self.format()))
     }
 
-    fn against_in(&self, format: ColumnFormat) -> String {
-        let [first, own] = self.values.map(|value| format.amount(value, self.unit));
-        format!("{own} against {first}, {}", self.shown_in(format))
-    }
-
-    /// Gives the durations of this effect one unit, where a stored sentence compares them.
-    pub(super) fn with_one_unit(&self, sentence: &str) -> String {
-        let format = Units::PerColumn.column(self.values);
-        let phrases = |format: ColumnFormat| {
-            let [first, own] = self.values.map(|value| format.amount(value, self.unit));
-            [format!("is {own}, "), format!("less than the {first} of")]
-        };
-        let mut sentence = sentence.replace(&self.against(), &self.against_in(format));
-        let stored = phrases(ColumnFormat::default());
-        if stored.iter().all(|phrase| sentence.contains(phrase)) {
-            for (stored, shown) in stored.iter().zip(phrases(format)) {
-                sentence = sentence.replace(stored, &shown);
-            }
-        }
-        sentence
+    fn format(&self) -> ColumnFormat {
+        Units::PerColumn.column(self.values)
     }
 }
 
@@ -194,8 +184,10 @@ fn conclude_on(policy: &str, first: &str, loads: &[LoadResults]) -> Conclusion {
         format!("{verdict} at offered load {}", loads.collect::<Vec<_>>().join(", "))
     });
     let role = if policy == CONTROL { ", the control," } else { "" };
-    let mut verdict =
-        format!("Against {first}, {policy}{role} {}.", clauses.collect::<Vec<_>>().join(", and "));
+    let mut verdict = format!(
+        "Compared with {first}, {policy}{role} {}.",
+        clauses.collect::<Vec<_>>().join(", and ")
+    );
     if policy == CONTROL && !primary.iter().any(|it| it.1.matters && it.1.difference > 0.0) {
         verdict += " So this experiment does not show that placement matters.";
     }

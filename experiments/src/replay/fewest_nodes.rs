@@ -6,6 +6,7 @@ use replay::Report;
 use replay::metrics::Unit;
 
 use super::results::LoadResults;
+use super::verdict::NEEDS_RESAMPLES;
 
 /// A policy that leaves this much more of the CPU demand waiting than the first one saves nodes by not running pods. Our choice.
 const WAITING_EXCESS_MAX: f64 = 0.02;
@@ -67,10 +68,7 @@ pub(super) fn headline(load: &LoadResults, recorded: Option<&Report>) -> String 
         };
         sentences.extend(listed("About as few", better.iter().copied().filter(is_tied)));
         if effect(best).is_some_and(|effect| effect.interval.is_none()) {
-            sentences.push(
-                "Whether that is chance cannot be judged without more resamples (--seeds)."
-                    .to_owned(),
-            );
+            sentences.push(NEEDS_RESAMPLES.to_owned());
         }
     } else {
         let others =

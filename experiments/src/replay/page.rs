@@ -13,7 +13,6 @@ use super::autoscaling::AutoscalingView;
 use super::design::ReplayDesign;
 use super::results::{LoadResults, ReplayResults};
 use super::table::tables;
-use super::verdict::for_display;
 #[doc(hidden)]
 pub use crate::compat::page;
 use crate::number;
@@ -62,16 +61,10 @@ pub(crate) fn content(results: &ReplayResults, design: &ReplayDesign) -> Page {
         .recorded
         .as_ref()
         .map(|it| json!({ "knows_machines": it.samples[0].packing.is_some() }));
-    let mut conclusions = results.conclusions.clone();
-    for conclusion in &mut conclusions {
-        for sentence in conclusion.evidence.iter_mut().chain([&mut conclusion.verdict]) {
-            *sentence = for_display(sentence, &results.loads);
-        }
-    }
     let context = json!({
         "policies": policies.collect::<Vec<_>>(),
         "colours": colours,
-        "conclusions": conclusions,
+        "conclusions": results.conclusions,
         "is_of_jobs": results.highest().focus.is_of_jobs(),
         "is_of_cluster": results.highest().focus == Focus::Nodes,
         "is_by_gpus": results.highest().focus == Focus::Gpus,
@@ -103,9 +96,7 @@ fn load_view(results: &ReplayResults, load: &LoadResults) -> Value {
         (by, group, tables(&reports, &load.effects, |row| (row.by, row.group) == (by, group)))
     });
     let main = tables(&reports, &load.effects, |row| load.is_main(row));
-    let verdict = load.verdict.as_deref().map(|stored| for_display(stored, &results.loads));
-    let trust = load.trust.as_deref().map(|stored| for_display(stored, &results.loads));
-    json!({ "verdict": verdict, "trust": trust, "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
+    json!({ "verdict": load.verdict, "trust": load.trust, "name": load.name(), "setting": load.setting(), "main": main, "groups": groups.collect::<Vec<_>>() })
 }
 
 /// Formats a quantile of waiting times in seconds.

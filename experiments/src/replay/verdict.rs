@@ -30,38 +30,8 @@ const TIED: f64 = 0.02;
 /// Below this recorded mean, waits are those of the real scheduler's own latency.
 const RECORDED_S_MIN: f64 = 30.0;
 
-/// Phrases of the stored verdicts, each with the wording that people are shown.
-const REWORDINGS: [(&str, &str); 12] = [
-    ("Against ", "Compared with "),
-    (
-        "That is more than chance in the workload explains",
-        "The difference is statistically significant",
-    ),
-    ("Whether that is chance cannot be judged without", "A significance test needs"),
-    ("by amounts so unlike that", "the difference varies so much that"),
-    ("nothing tells how near the replay is to", "the replay cannot be checked against"),
-    ("do not take them for a forecast", "do not treat them as a forecast"),
-    ("is close to the record.", "closely matches the recorded schedule."),
-    ("resembles the record only roughly", "only roughly matches the recorded schedule"),
-    ("is unlike the record.", "does not match the recorded schedule."),
-    ("in the record,", "in the recorded schedule,"),
-    ("The record has", "The recorded schedule has"),
-    ("do not forecast its waits", "do not forecast the real cluster’s waits"),
-];
-
-/// Rewords a verdict for people. `results.json` keeps the released wording, because `verify` compares its bytes.
-pub(crate) fn for_display(stored: &str, loads: &[LoadResults]) -> String {
-    let mut text = stored.to_owned();
-    for effect in
-        loads.iter().flat_map(|load| &load.effects).filter(|effect| effect.unit == Unit::Seconds)
-    {
-        text = effect.with_one_unit(&text);
-    }
-    for (released, plain) in REWORDINGS {
-        text = text.replace(released, plain);
-    }
-    text
-}
+/// Follows a verdict whose difference has no confidence interval.
+pub(super) const NEEDS_RESAMPLES: &str = "A significance test needs more resamples (--seeds).";
 
 /// Returns a number of the whole cell.
 pub(crate) fn row_of(report: &Report, [key, statistic]: Measure) -> Option<Row<'_>> {
@@ -133,7 +103,7 @@ fn best(load: &LoadResults, measure: Measure) -> Option<String> {
             amount(value, metric.unit)
         ));
     };
-    let [theirs, own] = best.values.map(|it| amount(it, metric.unit));
+    let [theirs, own] = best.amounts();
     if best.difference >= 0.0 || !weight(best).0 {
         return Some(format!(
             "None of the others does noticeably better than {}, whose {noun} is {theirs}.",
@@ -142,12 +112,10 @@ fn best(load: &LoadResults, measure: Measure) -> Option<String> {
     }
     let [agreeing, all] = best.agreeing;
     let mut certainty = match best.interval {
-        _ if weight(best).1 => "That is more than chance in the workload explains.".to_owned(),
-        None => {
-            "Whether that is chance cannot be judged without more resamples (--seeds).".to_owned()
-        }
+        _ if weight(best).1 => "The difference is statistically significant.".to_owned(),
+        None => NEEDS_RESAMPLES.to_owned(),
         Some(_) => format!(
-            "It is also better in {agreeing} of {all} resamples of the jobs, but by amounts so unlike that the confidence interval includes 0."
+            "It is also better in {agreeing} of {all} resamples of the jobs, but the difference varies so much that the confidence interval includes 0."
         ),
     };
     if load.rows.iter().any(|it| it.policy == best.policy && it.oracle) {
@@ -155,10 +123,9 @@ fn best(load: &LoadResults, measure: Measure) -> Option<String> {
     }
     let others = Vec::from_iter(tied.map(|it| &*it.policy)).join(", ");
     let others = if others.is_empty() { others } else { format!(" About as good: {others}.") };
-    let less = amount((-best.difference / best.values[0] * 100.0).round() / 100.0, Unit::Share)
-        .replace(".0 ", " ");
+    let percent = amount((-best.difference / best.values[0] * 100.0).round(), Unit::Number);
     Some(format!(
-        "{} does best: the {noun} is {own}, {less} less than the {theirs} of {}. {certainty}{others}",
+        "{} does best: the {noun} is {own}, {percent} % less than the {theirs} of {}. {certainty}{others}",
         best.policy, first.policy
     ))
 }
@@ -194,7 +161,7 @@ pub(super) fn conclude(first: &str, focus: Focus, loads: &[LoadResults]) -> Vec<
             distinct([measure].into_iter().chain(focus.main())).into_iter().flat_map(effects);
         Conclusion {
             verdict: format!(
-                "Against {first}, {name}{role} {}.",
+                "Compared with {first}, {name}{role} {}.",
                 Vec::from_iter(clauses).join("; it ")
             ),
             evidence: shown.map(|(at, it)| format!("{}{at}: {}", it.label, it.against())).collect(),
@@ -227,18 +194,18 @@ fn closeness(load: &LoadResults, start_count: usize) -> String {
             "The trace has no recorded starts"
         };
         return format!(
-            "{why}, so nothing tells how near the replay is to the real cluster. Compare the rows with each other, and do not take them for a forecast."
+            "{why}, so the replay cannot be checked against the real cluster. Compare the rows with each other, and do not treat them as a forecast."
         );
     };
     let recorded = amount(recorded_s, Unit::Seconds);
     if recorded_s < RECORDED_S_MIN {
         return format!(
-            "Jobs hardly waited in the record, {recorded} on average, so it cannot check the replay. Long waits here mean that the real cluster was larger."
+            "Jobs hardly waited in the recorded schedule, {recorded} on average, so it cannot check the replay. Long waits here mean that the real cluster was larger."
         );
     }
     if start_count < JOB_COUNT_MIN {
         return format!(
-            "The record has {start_count} jobs, which waited {recorded} on average: too few to check the replay."
+            "The recorded schedule has {start_count} jobs, which waited {recorded} on average: too few to check the replay."
         );
     }
     let grade = |report: &Report| {
@@ -254,16 +221,16 @@ fn closeness(load: &LoadResults, start_count: usize) -> String {
     let ((missed, _, ratio, correlation), name) = closest.expect("a load has rows");
     let [judgement, advice] = [
         [
-            "The replay is close to the record.",
+            "The replay closely matches the recorded schedule.",
             "The other rows are predictions, which only the real cluster could confirm.",
         ],
         [
-            "The replay resembles the record only roughly.",
+            "The replay only roughly matches the recorded schedule.",
             "Trust the direction of large differences, and not the times.",
         ],
         [
-            "The replay is unlike the record.",
-            "The real cluster probably had other machines or rules, such as limits for users, reservations or outages. The rows compare schedulers on these jobs, and do not forecast its waits.",
+            "The replay does not match the recorded schedule.",
+            "The real cluster probably had other machines or rules, such as limits for users, reservations or outages. The rows compare schedulers on these jobs, and do not forecast the real cluster’s waits.",
         ],
     ][missed];
     let correlation = correlation.map_or("undefined".to_owned(), |it| format!("{it:.2}"));

@@ -45,8 +45,10 @@ fn queues_are_rows_beside_the_record() {
     ] {
         assert!(page.contains(words) && said.contains(words), "{words}: {said}");
     }
-    assert!(page.contains("The replay closely matches the recorded schedule."));
-    assert!(site.read("out/results.json").contains("The replay is close to the record."));
+    let results = site.read("out/results.json");
+    for words in ["The replay closely matches the recorded schedule.", "Compared with fcfs, easy"] {
+        assert!([&page, &said, &results].iter().all(|text| text.contains(words)), "{words}");
+    }
     assert!(
         page.contains("unread columns: &lt;colour&gt;")
             && page.contains("--queue fcfs,easy,fair-share")
