@@ -5,13 +5,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use experiments::manifest::{Experiment, Manifest, OwnPolicies, experiment};
+use experiments::internal::verify_comparison;
+use experiments::manifest::{Experiment, OwnPolicies, experiment};
 use experiments::plan::{CompareFlags, Plan};
-use experiments::program::{Comparison, compare_again};
+use experiments::program::Comparison;
 use experiments::run::{Progress, Watch};
-use experiments::verify::outcomes;
+use experiments::verify::Outcome;
 use pyo3::prelude::*;
 use scheduler::own::add_policy;
+use serde::Serialize;
 use traces::Trace;
 
 use crate::apart::apart;
@@ -25,6 +27,21 @@ use crate::policy::Wish;
 pub(crate) struct Compared {
     results: String,
     summary: String,
+}
+
+/// A file or a run that a verification has checked, as a dictionary.
+#[derive(IntoPyObject, Serialize)]
+pub(crate) struct Check {
+    name: String,
+    /// The outcome in words.
+    outcome: String,
+    passes: bool,
+}
+
+impl From<(String, Outcome)> for Check {
+    fn from((name, outcome): (String, Outcome)) -> Self {
+        Self { name, outcome: outcome.to_string(), passes: outcome.holds() }
+    }
 }
 
 #[derive(Args)]
@@ -97,27 +114,27 @@ pub(crate) fn compare(
     })
 }
 
-/// Returns each file of a report with what a new run says about it.
+/// Returns each file of a report with what a new run says about it. `note` is called with each line for the user.
 pub(crate) fn check(
     py: Python<'_>,
     folder: PathBuf,
     wishes: &[Wish],
     threads: Option<NonZeroUsize>,
     show: Option<Py<PyAny>>,
-) -> PyResult<Vec<(String, String)>> {
+    note: Py<PyAny>,
+) -> PyResult<Vec<Check>> {
     if experiment(&folder).map_err(wrong)? != Experiment::Compare {
         let text = "the report is of another kind: use the program `experiments verify`";
         return Err(wrong(anyhow::Error::msg(text)));
     }
-    let manifest: Manifest = Manifest::read(&folder).map_err(wrong)?;
     let meter = Arc::new(Meter::new(show));
     let judges = add(py, wishes, &meter)?;
     let of_worker = Arc::clone(&meter);
     ask_apart(py, &meter, judges, move || {
         let progress = watch(&of_worker);
-        let outputs =
-            compare_again(&manifest, threads, Watch::progress(&progress)).map_err(wrong)?;
-        let findings = outcomes(&folder, &manifest.outputs, &outputs);
-        Ok(findings.into_iter().map(|(name, outcome)| (name, outcome.to_string())).collect())
+        // The result does not depend on a note that cannot be shown.
+        let note = |text: &str| Python::attach(|py| drop(note.call1(py, (text,))));
+        let outcomes = verify_comparison(&folder, threads, &progress, &note).map_err(wrong)?;
+        Ok(outcomes.into_iter().map(Check::from).collect())
     })
 }

@@ -192,7 +192,8 @@ mod _native {
         policies: Vec<Wish>,
         threads: Option<NonZeroUsize>,
         show: Option<Py<PyAny>>,
-    ) -> PyResult<Vec<(String, String)>> {
-        crate::compare::check(py, folder, &policies, threads, show)
+        note: Py<PyAny>,
+    ) -> PyResult<Vec<crate::compare::Check>> {
+        crate::compare::check(py, folder, &policies, threads, show, note)
     }
 }

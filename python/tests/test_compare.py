@@ -1,5 +1,6 @@
 """Reports with functions in them."""
 
+import hashlib
 import json
 import random
 from pathlib import Path
@@ -42,6 +43,26 @@ def test_a_function_has_a_row_and_is_verified(cell: fm.Cell, tmp_path: Path) -> 
     assert verification.is_same, str(verification)
     (out / "results.csv").write_text("")
     assert not fm.verify(out)
+
+
+def test_a_report_of_a_version_with_other_words_is_verified(cell: fm.Cell, tmp_path: Path) -> None:
+    fm.compare(cell, ["borg-hybrid"], trials=1, out=tmp_path)
+    results, manifest = tmp_path / "results.json", tmp_path / "manifest.json"
+    stored = results.read_bytes()
+    reworded = stored.replace(b'"sentence": "', b'"sentence": "In other words: ')
+    results.write_bytes(reworded)
+    assert not fm.verify(tmp_path)
+
+    old_hash, new_hash = (hashlib.sha256(data).hexdigest().encode() for data in (stored, reworded))
+    manifest.write_bytes(manifest.read_bytes().replace(old_hash, new_hash))
+    verification = fm.verify(tmp_path)
+    assert verification.is_same, str(verification)
+    assert verification == fm.Verification(verification.files)
+
+
+def test_a_verification_can_be_made_of_its_files_alone() -> None:
+    assert fm.Verification({"a.csv": "same", "a.svg": "drawn differently, from the same data"})
+    assert not fm.Verification(files={"a.csv": "same", "b.csv": "MISSING"})
 
 
 def test_a_function_that_changes_its_mind_is_named(cell: fm.Cell, tmp_path: Path) -> None:

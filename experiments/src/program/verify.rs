@@ -18,7 +18,7 @@ use crate::replay::Replays;
 use crate::report::{self, Repeatable, Repetition};
 use crate::results::Results;
 use crate::run::Watch;
-use crate::study;
+use crate::study::{self, Host};
 use crate::verify::check_trace;
 
 /// Runs the flags of a report again, compares its deterministic files, and prints what came out, as
@@ -53,11 +53,12 @@ fn repeat(
     if study::is_study(folder) {
         return study::repeat(folder, sample, threads, &host);
     }
-    match experiment(folder)? {
-        Experiment::Compare => report::repeat::<Laboratory<Trace>>(folder, threads, &host),
-        Experiment::Gpu => report::repeat::<Inflations<Trace>>(folder, threads, &host),
-        Experiment::Replay => report::repeat::<Replays<Work>>(folder, threads, &host),
-    }
+    let repeat = match experiment(folder)? {
+        Experiment::Compare => report::repeat::<Laboratory<Trace>>,
+        Experiment::Gpu => report::repeat::<Inflations<Trace>>,
+        Experiment::Replay => report::repeat::<Replays<Work>>,
+    };
+    repeat(folder, threads, &|progress| host.progress(progress), &|text| host.note(text))
 }
 
 /// Runs a comparison again, and returns its deterministic files. Prints nothing.

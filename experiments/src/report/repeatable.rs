@@ -11,7 +11,6 @@ use super::{Contents, Repetition, StoredResults, note_other_commit};
 use crate::manifest::{Experiment, Manifest};
 use crate::presets::Preset;
 use crate::run::Progress;
-use crate::study::Host;
 use crate::study::runner::Runner;
 use crate::verify::check_trace;
 
@@ -43,15 +42,16 @@ pub(crate) trait Repeatable: Preset + Sized {
 pub(crate) fn repeat<E: Repeatable>(
     folder: &Path,
     threads: Option<NonZeroUsize>,
-    host: &dyn Host,
+    progress: &(dyn Fn(Progress<'_>) + Sync),
+    note: &dyn Fn(&str),
 ) -> anyhow::Result<Repetition> {
     let manifest: Manifest<E::Flags> = Manifest::read(folder)?;
     let mut experiment = E::load(manifest.flags.clone())?;
     let (_, trace_sha256, _) = experiment.inputs();
     check_trace(&manifest, trace_sha256)?;
-    note_other_commit(&manifest.commit, host);
+    note_other_commit(&manifest.commit, note);
     if manifest.experiment == Experiment::Replay && !manifest.colours_by_name {
-        host.note(
+        note(
             "note: the report predates the corrected resampling and metrics, so its files will differ",
         );
     }
@@ -59,7 +59,7 @@ pub(crate) fn repeat<E: Repeatable>(
     let stored = StoredResults::read(folder);
     stored.drop_newer_notes(experiment.doctor());
     let runner = Runner::new(threads, None)?;
-    let contents = experiment.contents(&runner, &|progress| host.progress(progress), &stored)?;
+    let contents = experiment.contents(&runner, progress, &stored)?;
     Ok(Repetition {
         listed: manifest.outputs,
         outputs: Some(contents.draw().outputs),

@@ -8,7 +8,6 @@ use std::path::Path;
 use crate::manifest::{COMMIT, OutputEntry};
 use crate::number::counted;
 use crate::output::Output;
-use crate::study::Host;
 use crate::verify::{Outcome, as_written, outcomes};
 
 /// What came out of repeating the runs of a report.
@@ -55,9 +54,9 @@ pub(crate) fn verify(folder: &Path, repetition: Repetition) -> Verification {
 }
 
 /// Tells the user if the stored runs were done by another `commit`, whose results may differ.
-pub(crate) fn note_other_commit(commit: &str, host: &dyn Host) {
+pub(crate) fn note_other_commit(commit: &str, note: &dyn Fn(&str)) {
     if commit != COMMIT {
-        host.note(&format!("note: commit {commit} did the runs, and {COMMIT} made this program"));
+        note(&format!("note: commit {commit} did the runs, and {COMMIT} made this program"));
     }
 }
 

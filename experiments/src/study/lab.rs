@@ -165,7 +165,7 @@ impl<'h> Lab<'h> {
             "the study has policies in Python: use the `experiments` that `pip install ./python` provides, or \
              `fauxmaster.verify` and `fauxmaster.why` in Python"
         );
-        note_other_commit(&manifest.commit, host);
+        note_other_commit(&manifest.commit, &|text| host.note(text));
         Ok(Self { follows_records: true, substitute: copies_in(folder, &manifest.inputs), ..lab })
     }
 

@@ -19,7 +19,7 @@ from ._passed_on import additions_hidden
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._reads import Reads
-from ._warnings import warn
+from ._warnings import note, warn
 
 _MANY_TASKS = 10_000
 """With fewer, a comparison takes no time anyway."""
@@ -60,10 +60,14 @@ class Verification:
 
     files: dict[str, str]
     """The outcome for each file: `same`, or how it differs."""
+    _failed: frozenset[str] | None = field(default=None, kw_only=True, repr=False, compare=False)
 
     @property
     def is_same(self) -> bool:
         """Whether all data is the same, byte for byte. Figures may be drawn differently."""
+        if self._failed is not None:
+            return self._failed.isdisjoint(self.files)
+        # A caller's own `Verification(files)` has only the words, as releases wrote them.
         return all(
             found.startswith(("same", "drawn differently", "unchanged")) for found in self.files.values()
         )
@@ -153,9 +157,17 @@ def verify(
             return Verification(dict(json.loads(found)))
 
         functions = [host.policy(name, {}, Reads(), []) for name in host.policy_keys]
+        threads = _threads(threads, functions)
         with Bar("trials and packings") as bar:
-            files = _native.verify(os.fspath(folder), functions, _threads(threads, functions), bar.show)
-    return Verification(dict(files))
+            return _verification(_native.verify(os.fspath(folder), functions, threads, bar.show, note))
+
+
+def _verification(checks: Sequence[dict[str, Any]]) -> Verification:
+    """Wrap what the native part says about each file or run."""
+    return Verification(
+        {check["name"]: check["outcome"] for check in checks},
+        _failed=frozenset(check["name"] for check in checks if not check["passes"]),
+    )
 
 
 def _threads(threads: int | None, functions: Sequence[Policy]) -> int | None:
