@@ -29,7 +29,7 @@ pub use crate::records::CsvFile;
 use crate::report::CompactReport;
 pub use crate::run::choices::RulesName;
 pub use crate::run::values::TimeArg;
-pub use crate::run::{Feature, Run, RunConfig, exclude, exclusion_table, queues};
+pub use crate::run::{Feature, Run, RunConfig, WarmUpTooLong, exclude, exclusion_table, queues};
 pub use crate::units::{ColumnFormat, Units};
 use crate::workload;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::metrics_for;
+use fauxmaster::internal::{WarmUpTooLong, metrics_for};
 use fauxmaster::metrics::distinct;
 use serde::{Deserialize, Serialize};
 
@@ -294,9 +294,7 @@ impl Planned {
 /// Finds the field of a refusal: that of an option which the message names, a varied one if possible.
 fn blame(refusal: Refusal, settings: &[Setting], configuration: &str) -> Mistake {
     let (usual, error) = match refusal {
-        Refusal::Options(error) if error.to_string().starts_with("--warm-up") => {
-            (["until", "trace"], error)
-        }
+        Refusal::Options(error) if error.is::<WarmUpTooLong>() => (["until", "trace"], error),
         Refusal::Options(error) => (["policy", "policy"], error),
         Refusal::Trace(error) => (["trace", "manifests"], error),
     };

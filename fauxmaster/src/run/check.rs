@@ -14,6 +14,14 @@ use crate::args::AccountingName;
 use crate::kube::real;
 use crate::work::Work;
 
+/// Error: a replay would end within its warm-up.
+#[derive(Debug, thiserror::Error)]
+#[error("--warm-up {warm_up} leaves out all of the {replayed} that are replayed: shorten it")]
+pub struct WarmUpTooLong {
+    warm_up: TimeArg,
+    replayed: TimeArg,
+}
+
 /// The options that the recorded schedule can honour.
 const WITH_RECORDED: [&str; 13] = [
     "usage",
@@ -273,8 +281,10 @@ impl Run {
         );
         ensure!(
             warm_up.micros() < end_us - begin_us,
-            "--warm-up {warm_up} leaves out all of the {} that are replayed: shorten it",
-            TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
+            WarmUpTooLong {
+                warm_up,
+                replayed: TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
+            }
         );
         self.check_samples((begin_us, end_us))?;
         let last_window_us = end_us - end_us % Autoscaling::EVERY_US;

@@ -38,7 +38,7 @@ use replay::Scenario;
 use scheduler::{Accounting, UsageRatio};
 use serde_json::Value;
 
-pub use self::check::check_recorded;
+pub use self::check::{WarmUpTooLong, check_recorded};
 use self::choices::CommitName;
 pub use self::config::RunConfig;
 pub(crate) use self::exclusions::exclude_order;
