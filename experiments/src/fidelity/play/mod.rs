@@ -20,6 +20,7 @@ use std::sync::atomic::AtomicBool;
 use anyhow::{Context, ensure};
 use fauxmaster::internal::Run;
 use scheduler::Policy;
+use traces::TraceError;
 use traces::history::History;
 
 pub use self::args::FidelityArgs;
@@ -142,12 +143,16 @@ fn read(args: &FidelityArgs, site: &Site) -> anyhow::Result<(Run, History)> {
     read(args.reading.clone()).or_else(|error| {
         let mut reading = args.reading.clone();
         let given = std::mem::replace(&mut reading.table.cluster, site.cluster());
-        match given.is_empty()
-            && !reading.table.cluster.is_empty()
-            && format!("{error:#}").contains("--cluster")
-        {
-            true => read(reading),
-            false => Err(error),
+        if !given.is_empty() || reading.table.cluster.is_empty() {
+            return Err(error);
+        }
+        match error.downcast_ref::<TraceError>() {
+            Some(cause) if traces::can_infer_machines(cause) => read(reading),
+            // Other formats report missing machines like any other problem, so only a second reading can tell.
+            Some(TraceError::BadSource { .. } | TraceError::Unreadable { .. }) => {
+                read(reading).or(Err(error))
+            }
+            _ => Err(error),
         }
     })
 }
