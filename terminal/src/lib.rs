@@ -11,5 +11,5 @@ pub mod table;
 
 pub use command_line::{Group, Layout, parse, try_parse};
 pub use number::{bytes, counted, grouped, percent};
-pub use output::{complain, json, note, run, run_with, say, usage_line};
+pub use output::{complain, json, note, run, run_with, say, usage_line, usage_problem};
 pub use table::{Column, Table, list, table};

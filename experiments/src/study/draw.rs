@@ -11,7 +11,7 @@ use super::figure::{Group, Layout, Part};
 use super::file::{Error, Kind, Names, Reference, Scales, Statistic};
 use super::labels::Labels;
 use super::results::{Results, Sample};
-use super::view::{Caveats, Metric, Note, Summary};
+use super::view::{Caveats, Metric, Note, SeedsShown, Summary};
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::number::{decimal, signed};
 use crate::plot::Palette;
@@ -79,18 +79,19 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
         }
     }
     let kind = layout.figure.kind;
-    let (errors, error) = match (kind, layout.panels[0].metrics[0].quantity.form) {
-        (Kind::Scatter | Kind::Gantt, _) | (Kind::Cdf, Form::Number) => ("", Error::None),
-        (Kind::Heatmap, _) => ("Shades", Error::None),
-        (Kind::Lines | Kind::Cdf, _) => ("Shading", layout.summary.error),
-        (Kind::Bars | Kind::Rank | Kind::Strip, _) => ("Whiskers", layout.summary.error),
+    let summarised = |errors| SeedsShown::Summarised { errors };
+    let (seeds, error) = match (kind, layout.panels[0].metrics[0].quantity.form) {
+        (Kind::Gantt, _) => (SeedsShown::First, Error::None),
+        (Kind::Scatter, _) | (Kind::Cdf, Form::Number) => (SeedsShown::Each, Error::None),
+        (Kind::Heatmap, _) => (summarised("Shades"), Error::None),
+        (Kind::Lines | Kind::Cdf, _) => (summarised("Shading"), layout.summary.error),
+        (Kind::Bars | Kind::Rank | Kind::Strip, _) => {
+            (summarised("Whiskers"), layout.summary.error)
+        }
     };
     let summary = Summary { error, ..layout.summary };
     let mut text =
-        summary.note((results.study, labels), &layout.configurations, errors, painter.caveats);
-    if kind == Kind::Gantt {
-        text = text.replace("Each of", "The first of");
-    }
+        summary.note((results.study, labels), &layout.configurations, seeds, painter.caveats);
     if kind == Kind::Gantt && super::gantt::zoom(&mut shown) {
         text += " Long jobs extend beyond the time axis.";
     }

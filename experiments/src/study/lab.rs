@@ -1,6 +1,7 @@
 //! Checks and does runs in this process, which reads each trace once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -58,39 +59,57 @@ impl Request {
     }
 
     /// Says what differs from seed to seed, and so what an interval covers.
-    pub(super) fn covers(&self) -> &'static str {
+    pub(super) fn covers(&self) -> Variation {
         let draws = |it: &String| {
             ["--load=", "--cells=", "--transform=cells"].iter().any(|name| it.starts_with(name))
         };
         match (self.resample, self.is_generated) {
-            (true, true) => COVERS_REPLICATIONS,
-            (true, false) => COVERS_RESAMPLES,
-            (false, _) if self.arguments.iter().any(draws) => COVERS_SPLITS,
-            (false, _) => "ties and machines",
+            (true, true) => Variation::Replications,
+            (true, false) => Variation::Resamples,
+            (false, _) if self.arguments.iter().any(draws) => Variation::Splits,
+            (false, _) => Variation::Ties,
         }
     }
 }
 
-// Values of the CSV column `covers`. They cannot be reworded, because `verify` compares the files.
-const COVERS_REPLICATIONS: &str = "jobs (independent replications), ties and machines";
-const COVERS_RESAMPLES: &str = "jobs (bootstrap resamples), ties and machines";
-const COVERS_SPLITS: &str = "ties, machines and the split or scaling of one workload";
+/// What differs from seed to seed. Of two values that one study can have, the greater one includes the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Variation {
+    /// Only tie-breaking and the sampling of machines, which all other values include.
+    Ties,
+    /// The jobs, as bootstrap resamples of one trace.
+    Resamples,
+    /// The jobs, as independent replications of a model.
+    Replications,
+    /// How one workload is split or scaled.
+    Splits,
+}
+
+/// Writes the value of the CSV column `covers`. It cannot be reworded, because `verify` compares the files.
+impl fmt::Display for Variation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Ties => "ties and machines",
+            Self::Resamples => "jobs (bootstrap resamples), ties and machines",
+            Self::Replications => "jobs (independent replications), ties and machines",
+            Self::Splits => "ties, machines and the split or scaling of one workload",
+        })
+    }
+}
 
 /// Turns values of [`Request::covers`] into a sentence for a caption.
-pub(super) fn what_seeds_vary(covers: &[&str]) -> String {
-    let mut phrases = Vec::new();
-    for &value in covers {
-        phrases.push(match value {
-            COVERS_REPLICATIONS => {
-                "the jobs (independent replications), tie-breaking and machine sampling"
-            }
-            COVERS_RESAMPLES => "the jobs (bootstrap resamples), tie-breaking and machine sampling",
-            COVERS_SPLITS => {
-                "tie-breaking, machine sampling and how the workload is split or scaled"
-            }
-            _ => "tie-breaking and machine sampling, but not the jobs",
-        });
-    }
+pub(super) fn what_seeds_vary(variations: &[Variation]) -> String {
+    let phrase = |variation: &Variation| match variation {
+        Variation::Ties => "tie-breaking and machine sampling, but not the jobs",
+        Variation::Resamples => "the jobs (bootstrap resamples), tie-breaking and machine sampling",
+        Variation::Replications => {
+            "the jobs (independent replications), tie-breaking and machine sampling"
+        }
+        Variation::Splits => {
+            "tie-breaking, machine sampling and how the workload is split or scaled"
+        }
+    };
+    let phrases: Vec<&str> = variations.iter().map(phrase).collect();
     format!("Seeds vary {}.", phrases.join(". In other configurations, seeds vary "))
 }
 
@@ -196,8 +215,7 @@ impl<'h> Lab<'h> {
     fn setup(&self, run: Run, arguments: &[String], resample: bool) -> anyhow::Result<Setup> {
         let parser = self.parsers[run as usize].get_or_init(|| Mutex::new(run.command().parser()));
         let matches = lock(parser).try_get_matches_from_mut(arguments);
-        let matches = matches
-            .map_err(|error| anyhow!(terminal::usage_line(&error).replace(" (see --help)", "")))?;
+        let matches = matches.map_err(|error| anyhow!(terminal::usage_problem(&error)))?;
         Setup::new(run.command(), &matches, resample)
     }
 

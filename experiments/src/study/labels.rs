@@ -96,20 +96,34 @@ impl<'a> Labels<'a> {
 
     /// Returns the label of a level where its factor is named beside it.
     pub(super) fn level(&self, factor: usize, level: usize) -> String {
-        let name = &self.study.design.factors[factor].levels[level];
-        let label = self.own_of_level(factor, level).unwrap_or_else(|| name.clone());
-        let is_marked = self.marks[factor][level] && !label.to_lowercase().contains("oracle");
-        if is_marked { format!("{label} (oracle)") } else { label }
+        self.unmarked(factor, level) + self.oracle_mark(factor, level)
     }
 
     /// Returns the label of a level that stands alone.
     pub(super) fn spoken(&self, factor: usize, level: usize) -> String {
+        self.spoken_unmarked(factor, level) + self.oracle_mark(factor, level)
+    }
+
+    /// Returns the user's label for a level, or else the level's name.
+    fn unmarked(&self, factor: usize, level: usize) -> String {
+        let name = &self.study.design.factors[factor].levels[level];
+        self.own_of_level(factor, level).unwrap_or_else(|| name.clone())
+    }
+
+    /// Returns the label of a level that stands alone, without the mark of an oracle.
+    fn spoken_unmarked(&self, factor: usize, level: usize) -> String {
         let needs_factor = self.own_of_level(factor, level).is_none()
             && is_bare(&self.study.design.factors[factor].levels[level]);
         match needs_factor {
-            true => format!("{} {}", self.factor_within(factor), self.level(factor, level)),
-            false => self.level(factor, level),
+            true => format!("{} {}", self.factor_within(factor), self.unmarked(factor, level)),
+            false => self.unmarked(factor, level),
         }
+    }
+
+    /// Returns what follows the label of an oracle, unless the user's label already calls the level one.
+    fn oracle_mark(&self, factor: usize, level: usize) -> &'static str {
+        let is_named = self.unmarked(factor, level).to_lowercase().contains("oracle");
+        if self.marks[factor][level] && !is_named { " (oracle)" } else { "" }
     }
 
     pub(super) fn joined(&self, levels: &[(usize, usize)]) -> String {
@@ -151,10 +165,15 @@ impl<'a> Labels<'a> {
             let label = self.level(factor, level);
             self.marks[factor][level] && texts.iter().any(|it| it.contains(&label))
         };
+        let name = |configuration: usize| {
+            let levels = levels(configuration).into_iter();
+            let labels = levels.map(|(factor, level)| self.spoken_unmarked(factor, level));
+            labels.collect::<Vec<_>>().join(", ")
+        };
         let unnamed: Vec<String> = oracles
             .iter()
             .filter(|&&it| !levels(it).into_iter().any(is_named))
-            .map(|&it| self.joined(&levels(it)).replace(" (oracle)", ""))
+            .map(|&configuration| name(configuration))
             .collect();
         let which = match unnamed.len() {
             0 => {

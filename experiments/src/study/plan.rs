@@ -14,7 +14,7 @@ use super::code::{Code, check_parameters, parameter_name, parameters_of};
 use super::design::{Design, Setting, design};
 use super::file::{Compare, Mistake, Notes, Run, Source, Study, mistake};
 use super::inputs::Input;
-use super::lab::{Lab, Refusal, Request};
+use super::lab::{Lab, Refusal, Request, Variation};
 use super::options::Known;
 use super::runner::{Job, Origin, What};
 use super::{figure, labels, table, view};
@@ -265,14 +265,10 @@ impl Planned {
     }
 
     /// Says what the seeds of a configuration draw, with those of its baseline in a comparison.
-    pub(super) fn covers(&self, configuration: usize, compare: Option<Compare>) -> &'static str {
+    pub(super) fn covers(&self, configuration: usize, compare: Option<Compare>) -> Variation {
         let own = self.requests[configuration].covers();
         let baseline = compare.and(self.design.baseline(configuration));
-        // Within a study, the longer phrase names all that the shorter one does.
-        baseline
-            .map(|it| self.requests[it].covers())
-            .filter(|it| it.len() > own.len())
-            .unwrap_or(own)
+        baseline.map_or(own, |baseline| own.max(self.requests[baseline].covers()))
     }
 
     fn check(&self) -> Result<(), Mistake> {

@@ -8,7 +8,7 @@ use super::file::{self, Compare, Error, Metrics, Mistake, Names};
 use super::labels::Labels;
 use super::plan::Planned;
 use super::results::{Results, Sample};
-use super::view::{self, Caveats, Metric, Note, Summary};
+use super::view::{self, Caveats, Metric, Note, SeedsShown, Summary};
 use crate::chart::table::Table;
 use crate::number::{counted, decimal, signed};
 
@@ -157,7 +157,8 @@ impl Layout {
             Error::Ci => "±",
             Error::Range | Error::None => "In brackets",
         };
-        let mut text = self.summary.note((study, labels), &self.configurations, errors, caveats);
+        let seeds = SeedsShown::Summarised { errors };
+        let mut text = self.summary.note((study, labels), &self.configurations, seeds, caveats);
         if let ([metric], Some(_)) = (&self.metrics[..], self.across) {
             text = format!("{}. {text}", labels.measured(metric, self.summary.compare));
         }

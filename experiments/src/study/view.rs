@@ -279,24 +279,29 @@ impl Summary {
         sample
     }
 
-    /// Says what is shown. `errors` names what shows the errors, such as `Shading`; empty if each run is shown.
+    /// Says what a figure or table shows.
     pub(super) fn note(
         &self,
         (study, labels): (&Planned, &Labels<'_>),
         configurations: &[usize],
-        errors: &str,
+        seeds: SeedsShown,
         caveats: Caveats,
     ) -> String {
         let count = study.design.seeds.len();
         let covers = distinct(configurations.iter().map(|&it| study.covers(it, self.compare)));
         let variation = what_seeds_vary(&covers);
         let statistic = ["Mean", "Median", "90th percentile"][self.statistic as usize];
-        let mut parts = vec![match (count, errors) {
-            (1, _) => "One seed.".to_owned(),
-            (_, "") => format!("Each of {count} seeds is shown. {variation}"),
-            _ => format!("{statistic} of {count} seeds."),
+        let mut parts = vec![match seeds {
+            _ if count == 1 => "One seed.".to_owned(),
+            SeedsShown::Each => format!("Each of {count} seeds is shown. {variation}"),
+            SeedsShown::First => format!("The first of {count} seeds is shown. {variation}"),
+            SeedsShown::Summarised { .. } => format!("{statistic} of {count} seeds."),
         }];
-        let is_paired = self.statistic == Statistic::Mean || errors.is_empty();
+        let errors = match seeds {
+            SeedsShown::Summarised { errors } => Some(errors),
+            SeedsShown::Each | SeedsShown::First => None,
+        };
+        let is_paired = self.statistic == Statistic::Mean || errors.is_none();
         let (how, paired) = match self.compare {
             Some(_) if !is_paired => {
                 ("Compared with the corresponding value for", " of the paired differences")
@@ -306,12 +311,11 @@ impl Summary {
         parts.extend(
             self.compare.map(|_| format!("{how} {}.", labels.joined(&study.design.baseline))),
         );
-        parts.extend(match self.error {
-            _ if count == 1 || errors.is_empty() => None,
+        parts.extend(errors.filter(|_| count != 1).and_then(|errors| match self.error {
             Error::None => None,
             Error::Ci => Some(format!("{errors}: 95\u{a0}% confidence interval. {variation}")),
             Error::Range => Some(format!("{errors}: range{paired}. {variation}")),
-        });
+        }));
         parts.extend(caveats.is_cut.then(|| "Intervals are clipped to valid values.".to_owned()));
         parts.extend(
             caveats
@@ -325,6 +329,17 @@ impl Summary {
         parts.extend(study.design.is_quick.then(|| "Quick version.".to_owned()));
         parts.join(" ")
     }
+}
+
+/// How a figure or table shows the runs with different seeds.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum SeedsShown {
+    Each,
+    First,
+    /// As a statistic. `errors` names what shows its errors, such as `Shading`.
+    Summarised {
+        errors: &'static str,
+    },
 }
 
 /// Returns the factors, other than `used`, that have several levels among these configurations.
