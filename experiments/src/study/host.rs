@@ -83,6 +83,12 @@ pub trait Host: Debug + Sync {
         self.with_policy(call.policy, call.is_replay, run)
     }
 
+    /// Returns how the user turns on the option with this name, such as `with-inputs`. This is unstable.
+    #[doc(hidden)]
+    fn spell_flag(&self, name: &str) -> String {
+        format!("--{name}")
+    }
+
     /// Shows how far the runs are.
     fn progress(&self, progress: Progress<'_>);
 

@@ -223,7 +223,13 @@ impl Copies<'_> {
 }
 
 /// Says what the folder holds beside results, and what it lacks. The text is empty if the study needs nothing else.
-pub(super) fn contents(plan: &Plan, inputs: &[Input], records: &Records) -> String {
+/// `with_inputs` is the option `--with-inputs` as the reader would write it.
+pub(super) fn contents(
+    plan: &Plan,
+    inputs: &[Input],
+    records: &Records,
+    with_inputs: &str,
+) -> String {
     let count = |is_counted: fn(&Input) -> bool| {
         inputs
             .iter()
@@ -250,7 +256,11 @@ pub(super) fn contents(plan: &Plan, inputs: &[Input], records: &Records) -> Stri
         }
     }
     if lacking_count > 0 {
-        let advice = if plan.stores_inputs { "" } else { "; add --with-inputs to store a copy" };
+        let advice = if plan.stores_inputs {
+            String::new()
+        } else {
+            format!("; add {with_inputs} to store a copy")
+        };
         sentences.push(format!(
             "The folder has only the checksum of {}{advice}.",
             counted(lacking_count, "input file")

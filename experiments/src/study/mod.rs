@@ -364,7 +364,8 @@ fn finish(
     let inputs = complete_inputs(plan, &store.folder, records, &mut files.warnings, host)?;
     status.text = std::mem::take(&mut files.text);
     files.explanations = why::update_pages(plan, records, &store.folder, lab)?;
-    status.text += &why::pointers(plan, &files.explanations, &store.folder);
+    let with_inputs = host.spell_flag("with-inputs");
+    status.text += &why::pointers(plan, &files.explanations, &store.folder, &with_inputs);
     status.failed_controls = std::mem::take(&mut files.failed_controls);
     status.warnings =
         files.warnings.iter().map(|warning| warning.replace(char::is_control, " ")).collect();
@@ -384,7 +385,7 @@ fn finish(
             "{missing} MISSING: these runs have no result, so the figures and tables that need them were skipped. The first is {first}\n"
         );
     }
-    let contents = inputs::contents(plan, &inputs, records);
+    let contents = inputs::contents(plan, &inputs, records, &with_inputs);
     if !contents.is_empty() {
         status.text += &format!("{contents}\n");
     }

@@ -60,7 +60,7 @@ pub(super) fn provenance<'a>(
     Provenance {
         folder: quoted(&folder.to_string_lossy()),
         python_command: is_python.then(|| "fauxmaster.verify(FOLDER)    # in Python".to_owned()),
-        stored: inputs::contents(plan, &manifest.inputs, records),
+        stored: inputs::contents(plan, &manifest.inputs, records, "--with-inputs"),
         code_files: plan.code.iter().flat_map(Code::outputs).map(|file| file.name).collect(),
         traces: traces.collect(),
         inputs: inputs.collect(),

@@ -156,7 +156,8 @@ fn has_private_inputs(plan: &Plan) -> bool {
 }
 
 /// Returns the lines of a summary that are about the pages.
-pub(super) fn pointers(plan: &Plan, links: &[Link], folder: &Path) -> String {
+/// `with_inputs` is the option `--with-inputs` as the reader would write it.
+pub(super) fn pointers(plan: &Plan, links: &[Link], folder: &Path, with_inputs: &str) -> String {
     let mut lines = Vec::new();
     if plan.benchmark.as_ref().is_some_and(|benchmark| !benchmark.is_brief()) {
         lines.extend(
@@ -165,7 +166,7 @@ pub(super) fn pointers(plan: &Plan, links: &[Link], folder: &Path) -> String {
                 .map(|link| format!("{}: {}", link.title, folder.join(&link.page).display())),
         );
         if wants_pages(plan) && has_private_inputs(plan) {
-            lines.push("Lost cases get no page, which would show your input files' jobs: use `experiments why`, or add --with-inputs.".to_owned());
+            lines.push(format!("Lost cases get no page, which would show your input files' jobs: use `experiments why`, or add {with_inputs}."));
         }
     }
     if !links.is_empty() && has_private_inputs(plan) {
