@@ -148,7 +148,7 @@ def benchmark(
         threads=1 if host.collects else threads,
         **options,
     )
-    with named_in_python(), Bar("runs") as bar:
+    with named_in_python(*sbatch, arguments=given), Bar("runs") as bar:
         return Scorecard(
             names[0], _of(out, _native.study_benchmark([*given, "--", *sbatch], host, bar.show), host)
         )

@@ -82,7 +82,7 @@ def load(
 
     `at` selects the moment at which to take a snapshot of a trace: `"6h"`, `"begin+6h"` or `"peak"`.
     """
-    with named_in_python():
+    with named_in_python(source, columns):
         cell = Cell(_native.load(named(source, cluster=cluster, columns=columns, at=at), lenient))
     if notes := cell._native.notes:
         warnings.warn("\n".join(notes), stacklevel=2)

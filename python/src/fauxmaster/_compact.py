@@ -75,6 +75,6 @@ def compact(
         queue=queue,
     )
     wanted = resolve(policy)
-    with named_in_python(), Bar("trials") as bar:
+    with named_in_python(cell, arguments=options), Bar("trials") as bar:
         compacted = _native.compact(as_cell(cell)._native, wanted, options, bar.show)
     return Compaction(report=json.loads(compacted["report"]), _text=compacted["summary"])

@@ -120,7 +120,7 @@ def compare(
         threads=_threads(threads, functions),
         out=os.fspath(out),
     )
-    with named_in_python(), Bar("trials and packings") as bar:
+    with named_in_python(arguments=options), Bar("trials and packings") as bar:
         own = json.dumps(_own_policies(cell, functions)) if functions else None
         compared = _native.compare(cell._native, wanted, options, own, bar.show)
     return Comparison(Path(out), json.loads(compared["results"]), compared["summary"])
@@ -150,7 +150,7 @@ def verify(
     if sample is not None and not is_study:
         raise ValueError("sample needs the folder of a study")
 
-    with restored(folder, by_name(policies), "verify") as host, named_in_python():
+    with restored(folder, by_name(policies), "verify") as host, named_in_python(absolute):
         if is_study:
             with Bar("runs") as bar:
                 found = _native.study_verify(str(absolute), sample, threads, host, bar.show)

@@ -61,6 +61,6 @@ def fidelity(
     given |= {name: ",".join(map(str, it)) or None for name, it in given.items() if isinstance(it, list)}
     arguments = written(trace=named(trace, cluster=cluster, columns=columns), out=os.fspath(out), **given)
     host = Host.of(list(functions.values()))
-    with named_in_python(), Bar("runs") as bar:
+    with named_in_python(arguments=arguments), Bar("runs") as bar:
         results, text = _native.fidelity(arguments, host, bar.show)
     return Fidelity(Path(out), json.loads(results), text)

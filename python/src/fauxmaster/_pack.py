@@ -73,7 +73,7 @@ def pack(
         accounting=accounting, usage_ratio=usage_ratio, seed=seed, machines=machines, start=start
     )
     wanted = resolve(policy)
-    with named_in_python(), Bar("tasks") as bar:
+    with named_in_python(cell, arguments=options), Bar("tasks") as bar:
         packed = _native.pack(as_cell(cell)._native, wanted, options, bar.show)
     placements = {
         "job": pa.array(packed["job"], pa.string()),

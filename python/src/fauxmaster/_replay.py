@@ -166,7 +166,7 @@ def replay(
     wanted = resolve(policy)
     if wanted.function is None:
         arguments = [*arguments, *written(policy=policy)]
-    with named_in_python(), Bar("minutes") as bar:
+    with named_in_python(arguments=arguments), Bar("minutes") as bar:
         replayed = _native.replay(wanted, arguments, bar.show)
     if replayed["notes"]:
         print(*replayed["notes"], sep="\n", file=sys.stderr)

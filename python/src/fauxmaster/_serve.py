@@ -53,7 +53,7 @@ def serve_kubernetes(
     resolved = None if policy is None else resolve(policy)
     time = patience if isinstance(patience, str) else f"{patience:.3f}s"
     arguments = written(policy=resolved and resolved.name, shadow=shadow, patience=time, **options)
-    with named_in_python():
+    with named_in_python(arguments=arguments):
         return _native.serve_kubernetes(resolved, arguments, (stop or threading.Event()).is_set)
 
 

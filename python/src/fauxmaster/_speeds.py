@@ -35,7 +35,7 @@ def speeds(
         if trace is None:
             raise TypeError("a function of speeds needs the trace whose places it is asked about")
         arguments = written(trace=named(trace, cluster=cluster, columns=columns), **options)
-        with named_in_python():
+        with named_in_python(arguments=arguments):
             places = _native.record(arguments, None).places()
         model = pa.Table.from_pylist([_row(model, it) for it in places])
     return saved(model, "a file, a table or a function of speeds")

@@ -172,13 +172,19 @@ def study(
         detach=detach,
         print_commands=print_commands,
     )
-    with named_in_python(), Bar("runs") as bar:
+    content = Path(path).read_text("utf-8", "replace") if path and _is_readable(path) else text
+    with named_in_python(path, content, *sbatch, arguments=options), Bar("runs") as bar:
         return _of(out, _native.study_run(path, text, [*options, "--", *sbatch], host, bar.show), host)
+
+
+def _is_readable(path: str) -> bool:
+    """Return whether a file can be read, and read again afterwards, which a pipe cannot."""
+    return os.path.isfile(path) and os.access(path, os.R_OK)
 
 
 def gather(folder: str | os.PathLike[str], *, wait: bool = True) -> Study:
     """Write the results of a study that ran on Slurm or another engine, as `experiments gather` does."""
-    with named_in_python(), Bar("runs") as bar:
+    with named_in_python(folder), Bar("runs") as bar:
         return _of(folder, _native.study_gather(os.fspath(folder), wait, Host(), bar.show))
 
 

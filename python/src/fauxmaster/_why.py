@@ -100,7 +100,10 @@ def explain(
             )
 
     absolute = str(folder.absolute())
-    with restored(folder, given, None if is_own_folder else "why") as host, named_in_python():
+    with (
+        restored(folder, given, None if is_own_folder else "why") as host,
+        named_in_python(absolute, arguments=arguments),
+    ):
         results = json.loads(_native.study_why(absolute, arguments, host))
     return Explanation(folder / results["page"], results)
 

@@ -237,8 +237,9 @@ class ReplayEnv(_Env):
         **options: Any,
     ) -> None:
         _refuse_rendering(render_mode)
-        with named_in_python():
-            self._replays = _native.Replays(written(trace=trace, **options), self._is_fixed)
+        arguments = written(trace=trace, **options)
+        with named_in_python(arguments=arguments):
+            self._replays = _native.Replays(arguments, self._is_fixed)
         self._truncates = truncates
         hour = gymnasium.spaces.Box(0, _HOURS_MAX, (1,), np.float32)
         super().__init__(self._replays.machine_count, reward, ahead, hour=hour)
