@@ -1,16 +1,28 @@
-//! The sentences in a `results.json`: the answers of `compare`, and the verdicts of `replay`.
+//! The sentences in a `results.json`: answers, verdicts, warnings, and the notes of the trace's reader.
 //!
-//! Any version may reword these sentences, so a verification skips them. They follow from numbers that the
+//! Any version may reword these sentences, so a verification skips them. They follow from numbers and codes that the
 //! verification compares. The text is compared line by line, because parsing a float may change its last digit.
 
 /// Where the sentences are: the keys that lead to them, with [`ITEM`] for each item of an array.
-const SENTENCES: [&[&str]; 6] = [
+const SENTENCES: &[&[&str]] = &[
     &["answers", ITEM, "sentence"],
     &["answers", ITEM, "rows", ITEM, "verdict"],
     &["conclusions", ITEM, "verdict"],
     &["conclusions", ITEM, "evidence", ITEM],
     &["loads", ITEM, "verdict"],
     &["loads", ITEM, "trust"],
+    &["rows", ITEM, "warnings", ITEM],
+    &["recorded", "warnings", ITEM],
+    &["trace", "doctor", ITEM, "note"],
+    // The fields of a warning that may hold a part of its sentence.
+    &["warning_codes", ITEM, "advice"],
+    &["warning_codes", ITEM, "cause"],
+    &["warning_codes", ITEM, "description"],
+    &["warning_codes", ITEM, "difference"],
+    &["warning_codes", ITEM, "doubt"],
+    &["warning_codes", ITEM, "error"],
+    &["warning_codes", ITEM, "first"],
+    &["warning_codes", ITEM, "periods"],
 ];
 
 const ITEM: &str = "[]";
@@ -75,6 +87,10 @@ mod tests {
             "tables": [{ "pairs": [{ "verdict": "no_difference" }] }],
             "conclusions": [{ "verdict": "a", "evidence": ["a", "b"] }],
             "loads": [{ "offered_load": 0.1, "effects": [], "verdict": "a", "trust": "a" }],
+            "rows": [{ "warnings": ["a"] }],
+            "recorded": { "warnings": ["a"] },
+            "trace": { "doctor": [{ "kind": "a", "note": "a" }] },
+            "warning_codes": [{ "code": "stopped", "cause": "a" }],
         });
         let mut repeated = stored.clone();
         *repeated.pointer_mut(pointer).unwrap() = value;
@@ -90,6 +106,10 @@ mod tests {
             "/conclusions/0/evidence/1",
             "/loads/0/verdict",
             "/loads/0/trust",
+            "/rows/0/warnings/0",
+            "/recorded/warnings/0",
+            "/trace/doctor/0/note",
+            "/warning_codes/0/cause",
         ] {
             assert!(allows(pointer, json!("\"other\": words’,\n\\")), "{pointer}");
             assert!(!allows(pointer, Value::Null), "{pointer}");
@@ -102,5 +122,7 @@ mod tests {
         assert!(!allows("/answers/0/rows/0/policy", json!("b")));
         assert!(!allows("/tables/0/pairs/0/verdict", json!("first_needs_fewer")));
         assert!(!allows("/conclusions/0/evidence", json!(["a"])));
+        assert!(!allows("/trace/doctor/0/kind", json!("b")));
+        assert!(!allows("/warning_codes/0/code", json!("overload")));
     }
 }

@@ -4,6 +4,8 @@
 
 use std::process::Command;
 
+use serde_json::{Map, Value};
+
 use crate::site::Site;
 
 /// Without requested times, `sjf` sorts by true run times.
@@ -79,6 +81,45 @@ fn an_oracle_that_no_label_names_stays_below_the_table_when_the_note_leaves() {
         "{table}"
     );
     assert_eq!(site.read("out/summary.caption.tex"), "One seed.%\n");
+}
+
+/// Changes the header of each stored run, and returns the table that the study then writes.
+fn table_after_changing_runs(change: impl Fn(&mut Map<String, Value>)) -> String {
+    let site = site(&format!("{QUEUES}seeds: 1"));
+    site.run("run study.yaml --out out");
+    for name in site.files("out/runs").into_keys().map(|name| format!("out/runs/{name}")) {
+        let record = site.read(&name);
+        let (header, numbers) = record.split_once('\n').unwrap();
+        let mut header = serde_json::from_str(header).unwrap();
+        change(&mut header);
+        site.write(&name, &format!("{}\n{numbers}", Value::Object(header)));
+    }
+    let runs = site.files("out/runs");
+    site.run("run study.yaml --out out");
+    assert_eq!(site.files("out/runs"), runs, "no run was repeated");
+    site.read("out/summary.tex")
+}
+
+#[test]
+fn the_caveat_about_an_oracle_follows_the_code_of_a_warning_and_not_its_words() {
+    let reworded = table_after_changing_runs(|header| {
+        header["warnings"].as_array_mut().unwrap().fill("In other words.".into());
+    });
+    assert!(reworded.contains("sjf (oracle)"), "{reworded}");
+
+    let without_warnings = table_after_changing_runs(|header| {
+        header["warnings"] = Value::Array(Vec::new());
+        header.remove("warning_codes");
+    });
+    assert!(!without_warnings.contains("oracle"), "{without_warnings}");
+}
+
+#[test]
+fn a_run_that_was_stored_without_codes_keeps_its_caveat() {
+    let table = table_after_changing_runs(|header| {
+        header.remove("warning_codes");
+    });
+    assert!(table.contains("sjf (oracle)"), "{table}");
 }
 
 #[test]

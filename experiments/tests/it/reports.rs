@@ -104,8 +104,9 @@ fn replace_hash(site: &Site, stored: &str, changed: &str) {
 }
 
 /// Writes a report with a command, and rewords each of the `sentences`, which are JSON pointers into its results.
+/// The verification still has to notice another number, and another code under each of the `code_keys`.
 #[track_caller]
-fn check_rewording(command: &str, sentences: &[&str]) {
+fn check_rewording(command: &str, sentences: &[&str], code_keys: &[&str]) {
     let site = Site::new(STUDY);
     site.write(CELL_FILE, CELL);
     site.run(&format!("{command} --out out"));
@@ -124,9 +125,15 @@ fn check_rewording(command: &str, sentences: &[&str]) {
     assert!(site.run("verify out").ends_with(" files, all the same\n"));
 
     let miscounted = reworded.replace("\"machine_count\": ", "\"machine_count\": 1");
-    site.write("out/results.json", &miscounted);
-    replace_hash(&site, &reworded, &miscounted);
-    assert!(site.ends(1, "verify out").0.contains("DIFFERS"));
+    let miscoded = code_keys
+        .iter()
+        .map(|key| reworded.replace(&format!("\"{key}\": \""), &format!("\"{key}\": \"other_")));
+    for changed in miscoded.chain([miscounted]) {
+        site.write("out/results.json", &changed);
+        replace_hash(&site, &reworded, &changed);
+        assert!(site.ends(1, "verify out").0.contains("DIFFERS"));
+        replace_hash(&site, &changed, &reworded);
+    }
 }
 
 #[test]
@@ -134,11 +141,12 @@ fn a_comparison_is_verified_whatever_the_words_of_its_answers() {
     check_rewording(
         "compare --trace cell:<u>.yaml --policies borg-hybrid,kube-default --trials 2",
         &["/answers/0/sentence", "/answers/1/sentence", "/answers/0/rows/1/verdict"],
+        &[],
     );
 }
 
 #[test]
-fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts() {
+fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts_and_warnings() {
     check_rewording(
         "replay --trace swf:log.swf --warm-up 0s --queue fcfs,easy --seeds 0",
         &[
@@ -146,7 +154,10 @@ fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts() {
             "/conclusions/0/evidence/0",
             "/loads/0/verdict",
             "/loads/0/trust",
+            "/rows/0/warnings/0",
+            "/trace/doctor/0/note",
         ],
+        &["code", "kind"],
     );
 }
 

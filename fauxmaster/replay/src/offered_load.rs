@@ -274,3 +274,14 @@ pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
     history.decisions = Default::default();
     traces_model::history::daemons::follow_copied_nodes(history, &copies);
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_released_constant_is_how_the_warning_about_overload_begins() {
+        let sentence = Warning::Overload { peak: 1.5, excess: 0.25 }.to_string();
+        assert!(sentence.starts_with(OfferedLoad::OVERLOAD), "{sentence}");
+    }
+}

@@ -180,7 +180,10 @@ fn assert_round_trip(folder: &Path, trace: &str, options: &str) -> Value {
     let [first, second] = lines.map(|line| {
         let mut report = json(folder, &format!("replay {line} {options} --tasks tasks.csv"));
         report["trace"] = fs::read_to_string(folder.join("tasks.csv")).unwrap().into();
-        report.as_object_mut().unwrap().retain(|key, _| !key.contains("sha256") && key != "notes");
+        report
+            .as_object_mut()
+            .unwrap()
+            .retain(|key, _| !key.contains("sha256") && !key.starts_with("note"));
         report
     });
     for (key, value) in first.as_object().unwrap() {

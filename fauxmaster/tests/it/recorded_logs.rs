@@ -74,6 +74,8 @@ fn width_is_gpus_in_a_gpu_cluster_and_json_has_the_notes() {
     let widths = report["metrics"]["wait_s"]["by_width"].as_object().unwrap();
     assert!(widths.keys().eq(["0", "2-9"]));
     assert!(report["notes"].to_string().contains("unread columns: colour"));
+    let codes = report["note_codes"].as_array().unwrap();
+    assert!(codes.iter().any(|note| note["code"] == "unread_columns"), "{codes:?}");
 }
 
 #[test]

@@ -37,6 +37,10 @@ fn a_drained_log_has_all_its_jobs_from_time_0_each_counted_once() {
     assert_eq!(cut["metrics"]["completion_time_s"]["censored"], 2);
     assert_eq!(cut["metrics"]["makespan_s"]["lower_bound"], true);
     assert!(cut["warnings"][0].as_str().unwrap().contains("a queue of 4 tasks"));
+    assert_eq!(
+        cut["warning_codes"][0],
+        serde_json::json!({ "code": "tasks_left_waiting", "count": 4, "can_drain": true })
+    );
 
     // 520 processor-seconds on four processors at half load: the last job arrives at 260 s.
     assert_eq!(site.replay("--offered-load 0.5 --jobs jobs.csv")["offered_load"], 0.5);
