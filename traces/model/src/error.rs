@@ -120,7 +120,7 @@ impl fmt::Display for TraceError {
 /// reads well.
 const QUOTED_CHARS_MAX: usize = 60;
 
-/// Quotes a text from a file: escapes it to one line and cuts it to [`QUOTED_CHARS_MAX`]
+/// Quotes a text from a file: escapes it to one line and cuts it to `QUOTED_CHARS_MAX`
 /// characters.
 pub fn quoted(text: &str) -> String {
     match text.char_indices().nth(QUOTED_CHARS_MAX) {
