@@ -15,6 +15,7 @@ use pyo3::prelude::*;
 
 use crate::apart::apart;
 use crate::commands::in_python;
+use crate::compare::Check;
 use crate::meter::Meter;
 use crate::now::Clock;
 use crate::options::{read, wrong};
@@ -61,6 +62,8 @@ pub(crate) struct Embedded {
     /// Takes the place of `initial`, once a study or a folder has said which code it needs.
     replacement: OnceLock<Loaded>,
     meter: Arc<Meter>,
+    /// Whether the user has called a function, whose options are keywords, and not a command.
+    takes_keywords: bool,
 }
 
 impl std::fmt::Debug for Embedded {
@@ -98,6 +101,7 @@ impl Embedded {
             initial: Loaded::new(interpreter)?,
             replacement: OnceLock::new(),
             meter: Arc::clone(meter),
+            takes_keywords: false,
         })
     }
 
@@ -241,6 +245,14 @@ impl Host for Embedded {
         self.run_code(call, run, &meter).map_err(|error| described(&error))?
     }
 
+    fn spell_flag(&self, name: &str) -> String {
+        if self.takes_keywords {
+            format!("{}=True", name.replace('-', "_"))
+        } else {
+            format!("--{name}")
+        }
+    }
+
     fn progress(&self, progress: Progress<'_>) {
         self.meter.expect(progress.total as u64);
         self.meter.set(progress.done as u64);
@@ -264,7 +276,7 @@ fn hosted<T: serde::Serialize>(
     work: impl FnOnce(&dyn Host) -> anyhow::Result<T> + Send + 'static,
 ) -> PyResult<String> {
     let meter = Arc::new(Meter::new(show));
-    let host = Embedded::new(interpreter, &meter)?;
+    let host = Embedded { takes_keywords: true, ..Embedded::new(interpreter, &meter)? };
     apart(py, &meter, move || serde_json::to_string(&work(&host).map_err(wrong)?).map_err(wrong))?
 }
 
@@ -329,7 +341,7 @@ pub(crate) fn study_verify(
 ) -> PyResult<String> {
     hosted(py, host, show, move |host| {
         let found = study::verify(&folder, sample, threads, host)?;
-        Ok(found.into_iter().map(|(name, outcome)| (name, outcome.to_string())).collect::<Vec<_>>())
+        Ok(found.into_iter().map(Check::from).collect::<Vec<_>>())
     })
 }
 

@@ -154,7 +154,7 @@ def verify(
         if is_study:
             with Bar("runs") as bar:
                 found = _native.study_verify(str(absolute), sample, threads, host, bar.show)
-            return Verification(dict(json.loads(found)))
+            return _verification(json.loads(found))
 
         functions = [host.policy(name, {}, Reads(), []) for name in host.policy_keys]
         threads = _threads(threads, functions)

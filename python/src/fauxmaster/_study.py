@@ -200,7 +200,7 @@ def _of(folder: str | os.PathLike[str], answer: str, host: Host | None = None) -
         failures=dict(status["failures"]),
         commands=status["commands"],
         _is_written=status["is_written"],
-        _text=status["text"].replace("add --with-inputs", "add with_inputs=True"),
+        _text=status["text"],
         _unstored=host.given if host else {},
     )
 
