@@ -360,7 +360,7 @@ impl Repeatable for Replays<Work> {
         let focus =
             if self.plan.design.follows_workload { Focus::of(trace) } else { Focus::Placement };
         let mut results = ReplayResults::with_focus(&run, trace, focus).with_warnings(warnings);
-        stored.allow_for_uncoded_warnings(&mut results);
+        stored.drop_newer_warnings(&mut results);
         Ok(output::contents(&run, &results, explorer))
     }
 }

@@ -54,14 +54,31 @@ impl StoredResults {
         }
     }
 
-    /// If the stored results have no codes, and their sentences agree with the repetition's warnings, gives the repetition
-    /// those sentences and no codes either. If they disagree, the codes make the two files differ.
-    pub(crate) fn allow_for_uncoded_warnings(&self, results: &mut ReplayResults) {
-        let Some(rows) =
-            self.json["rows"].as_array().filter(|_| self.json["warning_codes"].is_null())
-        else {
-            return;
+    /// Drops the warnings that the version which wrote the results did not give yet.
+    pub(crate) fn drop_newer_warnings(&self, results: &mut ReplayResults) {
+        let Some(stored) = self.json["warning_codes"].as_array() else {
+            return self.allow_for_uncoded_warnings(results);
         };
+        let is_kept = |warning: &Warning| {
+            !warnings::released::is_added_later(warning)
+                || stored.iter().any(|stored| stored["code"] == *warning.code())
+        };
+        let Some(load) = results.loads.last_mut() else { return };
+
+        // `rows` may end with a copy of `recorded`, whose warnings are the last.
+        let Some(by_row) = &mut load.warnings else { return };
+        let of_reports = by_row.iter().take(results.rows.len()).zip(&mut results.rows);
+        for (warnings, report) in of_reports.chain(by_row.last().zip(results.recorded.as_mut())) {
+            let mut keeps = warnings.iter().map(is_kept);
+            report.warnings.retain(|_| keeps.next().unwrap_or(true));
+        }
+        by_row.iter_mut().for_each(|warnings| warnings.retain(is_kept));
+    }
+
+    /// For stored results without codes: if their sentences agree with the repetition's warnings, gives the repetition
+    /// those sentences and no codes either. If they disagree, the codes make the two files differ.
+    fn allow_for_uncoded_warnings(&self, results: &mut ReplayResults) {
+        let Some(rows) = self.json["rows"].as_array() else { return };
         let stored = rows
             .iter()
             .chain([&self.json["recorded"]])

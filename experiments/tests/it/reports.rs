@@ -161,6 +161,28 @@ fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts_and_warnings()
     );
 }
 
+/// Empties the first list under a key, and leaves the other bytes of the JSON as they are.
+fn with_empty_list(json: &str, key: &str) -> String {
+    let (before, list) = json.split_once(&format!("\"{key}\": [")).unwrap();
+    let (_, after) = list.split_once(']').unwrap();
+    format!("{before}\"{key}\": []{after}")
+}
+
+#[test]
+fn a_replay_report_is_verified_without_a_warning_that_was_added_later() {
+    let site = Site::new(STUDY);
+    site.write("jobs.csv", "id,submit,duration,cpu,gpu\na,0,60,1,1\n");
+    site.run("replay --trace jobs.csv --cluster 1:cpu=4,gpu=1,idle=100,peak=200 --policies best-fit --seeds 0 --out out");
+    let stored = site.read("out/results.json");
+    let results: Value = serde_json::from_str(&stored).unwrap();
+    assert_eq!(results["warning_codes"][0]["code"], "gpus_draw_no_power");
+
+    let earlier = with_empty_list(&with_empty_list(&stored, "warnings"), "warning_codes");
+    site.write("out/results.json", &earlier);
+    replace_hash(&site, &stored, &earlier);
+    assert!(site.run("verify out").ends_with(" files, all the same\n"));
+}
+
 #[test]
 fn a_comparison_has_the_layout_and_is_verified() {
     check("compare --trace cell:<u>.yaml --policies best-fit,e-pvm --trials 2", "results.csv");

@@ -89,6 +89,12 @@ const ADDED_LATER: [&str; 6] = [
 /// The warnings whose sentences have no fixed words.
 const WITHOUT_PHRASE: [&str; 3] = ["stopped", "table_finding", "table_doubt"];
 
+/// Whether some release did not give this warning yet, so that its stored results may lack it.
+#[must_use]
+pub fn is_added_later(warning: &Warning) -> bool {
+    ADDED_LATER.contains(&&*warning.code())
+}
+
 /// Returns the warnings of a stored run, from its sentences and as many codes as it has.
 #[must_use]
 pub fn restore(sentences: &[String], codes: &[Warning]) -> Vec<Warning> {

@@ -1,4 +1,7 @@
-//! The kinds of warnings. A new one is a variant here, and a sentence in `sentences.rs`.
+//! The kinds of warnings. A new one is a variant here, and a sentence in `sentences.rs`. If it can arise for runs that a
+//! release has stored, its code also goes into `ADDED_LATER` in `released.rs`.
+//!
+//! "Extend replays" in `CONTRIBUTING.md` says where to give a warning.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
