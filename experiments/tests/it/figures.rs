@@ -83,10 +83,13 @@ fn an_oracle_that_no_label_names_stays_below_the_table_when_the_note_leaves() {
     assert_eq!(site.read("out/summary.caption.tex"), "One seed.%\n");
 }
 
-/// Changes the header of each stored run, and returns the table that the study then writes.
-fn table_after_changing_runs(change: impl Fn(&mut Map<String, Value>)) -> String {
-    let site = site(&format!("{QUEUES}seeds: 1"));
-    site.run("run study.yaml --out out");
+/// Runs a command, changes the header of each stored run, and runs the command again.
+fn run_again_with_changed_runs(
+    site: &Site,
+    command: &str,
+    change: impl Fn(&mut Map<String, Value>),
+) {
+    site.run(command);
     for name in site.files("out/runs").into_keys().map(|name| format!("out/runs/{name}")) {
         let record = site.read(&name);
         let (header, numbers) = record.split_once('\n').unwrap();
@@ -95,16 +98,46 @@ fn table_after_changing_runs(change: impl Fn(&mut Map<String, Value>)) -> String
         site.write(&name, &format!("{}\n{numbers}", Value::Object(header)));
     }
     let runs = site.files("out/runs");
-    site.run("run study.yaml --out out");
+    site.run(command);
     assert_eq!(site.files("out/runs"), runs, "no run was repeated");
+}
+
+fn table_after_changing_runs(change: impl Fn(&mut Map<String, Value>)) -> String {
+    let site = site(&format!("{QUEUES}seeds: 1"));
+    run_again_with_changed_runs(&site, "run study.yaml --out out", change);
     site.read("out/summary.tex")
+}
+
+fn reword_warnings(header: &mut Map<String, Value>) {
+    header["warnings"].as_array_mut().unwrap().fill("In other words.".into());
+}
+
+#[test]
+fn a_benchmark_keeps_its_page_when_all_warnings_are_reworded() {
+    let suite = "title: Mine
+version: 1
+share: 50%
+seeds: 2
+policies: [best-fit, e-pvm]
+cases: { queue: { about: a queue, run: replay, options: { trace: 'jobs:jobs.csv', cluster: '1:cpu=4', queue: sjf } } }
+";
+    for statistics in ["", "statistics: paired\n"] {
+        let site = site(QUEUES);
+        site.write("suite.yaml", &format!("{suite}{statistics}"));
+        run_again_with_changed_runs(
+            &site,
+            "benchmark --suite suite.yaml --out out",
+            reword_warnings,
+        );
+
+        let page = site.read("out/index.html");
+        assert!(page.contains("oracle") && !page.contains("In other words."), "{page}");
+    }
 }
 
 #[test]
 fn the_caveat_about_an_oracle_follows_the_code_of_a_warning_and_not_its_words() {
-    let reworded = table_after_changing_runs(|header| {
-        header["warnings"].as_array_mut().unwrap().fill("In other words.".into());
-    });
+    let reworded = table_after_changing_runs(reword_warnings);
     assert!(reworded.contains("sjf (oracle)"), "{reworded}");
 
     let without_warnings = table_after_changing_runs(|header| {
