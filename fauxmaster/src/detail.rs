@@ -95,11 +95,11 @@ fn rank(finding: &Finding) -> u8 {
         {
             2
         }
-        None | Some(Topic::Reading) => 3,
         Some(Topic::Columns) => 4,
         Some(Topic::UnreadColumns) => 5,
         Some(Topic::Clock) => 6,
         Some(Topic::Format) => 7,
+        None | Some(_) => 3,
     }
 }
 

@@ -4,7 +4,8 @@
 //! README describes what is odd about it.
 
 use scheduler::Policy;
-use traces::{Concerns, FindingKind, Trace};
+use serde::Serialize;
+use traces::{Concerns, Finding, FindingKind, Trace};
 use warnings::Warning;
 
 use crate::cli::complain;
@@ -57,6 +58,23 @@ pub(crate) fn version_hint(trace: &Trace, policy: &Policy) -> Option<Warning> {
         cluster: own.to_string(),
         fitting_policy,
     })
+}
+
+/// A note of the reader as values.
+#[derive(Debug, Serialize)]
+pub(crate) struct NoteCode<'a> {
+    code: &'static str,
+    count: u64,
+    /// The place of the first occurrence.
+    file: &'a str,
+    line: u64,
+}
+
+impl<'a> NoteCode<'a> {
+    pub(crate) fn of(finding: &'a Finding) -> Self {
+        let Finding { count, example, .. } = finding;
+        Self { code: finding.code(), count: *count, file: &example.file, line: example.line }
+    }
 }
 
 /// Prints the notes to stderr, under the name `program`.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use traces_model::doctor::{Examiner, ReadOptions};
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions, Outside};
+use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, InputHash};
 use traces_tables::rows::plain;
 
@@ -59,7 +60,7 @@ impl<'a> Reader<'a> {
     /// Reads a file, and hashes it.
     pub(crate) fn read(&mut self, path: &Path) -> Result<InputFile, TraceError> {
         let file = self.read_table(path)?;
-        file.choice().into_iter().for_each(|it| self.examiner.tell(&file.label, it));
+        file.choice().into_iter().for_each(|it| self.examiner.tell(Topic::Sheet, &file.label, it));
         Ok(file)
     }
 
@@ -86,8 +87,10 @@ pub struct Format {
     pub(crate) snapshot: Read<(Cell, Workload)>,
     pub(crate) history: Read<History>,
     pub(crate) recognises: fn(&Probe) -> bool,
-    /// Which of `--cluster` and `--columns` it takes.
-    pub(crate) takes: [bool; 2],
+    /// Whether `--cluster` can give it machines.
+    pub(crate) takes_cluster: bool,
+    /// Whether `--columns` can name its columns.
+    pub(crate) takes_columns: bool,
     /// Whether it is a list of jobs that begins with an empty cell.
     pub(crate) is_job_table: bool,
 }
@@ -96,7 +99,6 @@ impl Format {
     /// Returns a format that reads nothing yet.
     pub(crate) const fn new(name: &'static str, syntax: &'static str, about: &'static str) -> Self {
         let recognises = |_: &Probe| false;
-        let takes = [false; 2];
         Self {
             name,
             syntax,
@@ -104,19 +106,27 @@ impl Format {
             snapshot: None,
             history: None,
             recognises,
-            takes,
+            takes_cluster: false,
+            takes_columns: false,
             is_job_table: false,
         }
     }
 
-    /// Returns a format that the reader of tables of jobs reads.
+    /// Returns a format that is a list of jobs, from its [`name`](Self::name), [`syntax`](Self::syntax) and
+    /// [`about`](Self::about), a test of whether a path has this format, and its reader.
     pub(crate) const fn of_jobs(
         [name, syntax, about]: [&'static str; 3],
         recognises: fn(&Probe) -> bool,
         history: fn(&mut Reader<'_>) -> Result<History, TraceError>,
     ) -> Self {
-        let (history, takes) = (Some(history), [true; 2]);
-        Self { history, recognises, takes, is_job_table: true, ..Self::new(name, syntax, about) }
+        Self {
+            history: Some(history),
+            recognises,
+            takes_cluster: true,
+            takes_columns: true,
+            is_job_table: true,
+            ..Self::new(name, syntax, about)
+        }
     }
 
     /// Whether it is a list of jobs that a batch system may have written.

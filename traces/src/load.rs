@@ -6,6 +6,7 @@ use cell::{JobId, JobKind};
 use traces_model::doctor::{Examiner, ReadOptions};
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
+use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, InputHash};
 
 use crate::cache::{Cache, ParsedCell};
@@ -63,14 +64,18 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     let time_us = time_us.map_err(wrong)?;
     check_within("--at", time_us, &history).map_err(wrong)?;
     let mut examiner = Examiner::of(history.doctor.clone());
-    examiner.tell("--at", format!("the tasks that run at {} if nobody waits", hours(time_us)));
+    examiner.tell(
+        Topic::Moment,
+        "--at",
+        format!("the tasks that run at {} if nobody waits", hours(time_us)),
+    );
     let is_misjudged = |(index, job): (usize, &cell::Job)| {
         let is_service = history.is_service(cell::JobId::from_index(index));
         job.tasks.len() > 1 && !job.tied_to_machines && job.priority.band().is_prod() != is_service
     };
     if history.cell.jobs.iter().enumerate().any(is_misjudged) {
         let note = "a packing takes the production jobs for its services, whatever `service` and `gang` say";
-        examiner.tell("--at", note.to_owned());
+        examiner.tell(Topic::Moment, "--at", note.to_owned());
     }
     let cell = history.moment(time_us);
     if cell.jobs.is_empty() || cell.machines.is_empty() {

@@ -94,7 +94,7 @@ fn read_history(
     let catalogue = Catalogue::read_with(path, &source.table_options(options))?;
     // The reader of openb builds machines only for `--cluster`, and otherwise reads its node list.
     let builds_machines = |format: &Format| {
-        format.takes[0] && (format.name != "openb" || !reading.cluster.is_empty())
+        format.takes_cluster && (format.name != "openb" || !reading.cluster.is_empty())
     };
     let mut history;
     if formats::of(&source).is_ok_and(builds_machines) {
@@ -125,6 +125,8 @@ fn read_window(
     named.reading.machine_form = form;
     let wrong = |problem: String| named.error(problem);
     if named.reading.at.is_some() {
+        // A missing file is the likelier mistake, since its name may look like this option.
+        formats::of(&named)?;
         return Err(named.error("--at is for packing; --from and --for choose a window"));
     }
     let length_us = named.reading.length_us().map_err(wrong)?;

@@ -10,6 +10,7 @@ use traces_model::error::TraceError;
 use traces_model::history::{ActEnd, Arrival, History};
 use traces_model::scale::priority_of;
 use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
+use traces_model::topic::Topic;
 use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
 use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
 
@@ -74,7 +75,7 @@ pub(crate) fn history(
         if services.is_empty() {
             return Err(source.error(note));
         }
-        reader.examiner.tell(&source.format, note);
+        reader.examiner.tell(Topic::ServicesLeftOut, &source.format, note);
     }
 
     let mut submissions = Submissions::new(reader.options);

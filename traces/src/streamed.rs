@@ -9,6 +9,7 @@ use traces_model::events::Event;
 use traces_model::history::{History, HistoryOptions};
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
+use traces_model::topic::Topic;
 use traces_tables::input::{InputHash, unreadable};
 
 use crate::cache::{Cache, Files, ParsedDoctor};
@@ -146,7 +147,7 @@ fn spool_tables(
         let tables = Tables::of(source, &mut reader.examiner)?;
         let (spooled, files) = Spooled::read(&tables, &mut reader, last_us)?;
         let said = "it lasts more than a day, so it is replayed in stretches";
-        reader.examiner.tell(&source.name, said.to_owned());
+        reader.examiner.tell(Topic::Stretches, &source.name, said.to_owned());
         Ok(((spooled, ParsedDoctor(reader.examiner.finish()), reader.hash.finish()), files))
     };
     let (cache, variant) = (Cache::of(source, options)?, format!("spool {of:?}"));

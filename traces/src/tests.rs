@@ -72,6 +72,13 @@ fn a_file_whose_name_looks_like_options_is_read() {
 }
 
 #[test]
+fn a_missing_file_is_reported_although_its_name_looks_like_an_option() {
+    let result = crate::history("logs/gone --at work.csv", STRICT, HistoryOptions::default());
+
+    assert!(matches!(result, Err(TraceError::Unreadable { .. })), "{:?}", result.err());
+}
+
+#[test]
 fn options_stay_options_if_the_shorter_path_exists() {
     let jobs = b"id,submit,duration,cpu\na,0,60,1\nb,30,60,1\n";
     let folder = folder_with(&[("log", jobs), ("log --at peak", b"something else")]);

@@ -11,12 +11,13 @@ use replay::describe::{
 use scheduler::Policy;
 use serde::Serialize;
 use terminal::{grouped, table};
-use traces::ReadOptions;
 use traces::history::HistoryOptions;
+use traces::{Doctor, ReadOptions};
 
 use super::NAME;
 use crate::cli::{complain, json, say};
 use crate::detail::DetailArgs;
+use crate::notes::NoteCode;
 use crate::reading::WindowArgs;
 use crate::replay::TimeArg;
 use crate::units::ColumnFormat;
@@ -62,6 +63,7 @@ struct DescribeJson<'a> {
     tasks_by_gpus: &'a [GpuCount],
     /// What the reader took, left out and warns of, as on standard error.
     notes: &'a [String],
+    note_codes: Vec<NoteCode<'a>>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -122,7 +124,8 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
                 (description, work.recording.doctor)
             }
         };
-    let notes = doctor.lines(|_| !traces::is_bundled(&recording));
+    let doctor = if traces::is_bundled(&recording) { Doctor::default() } else { doctor };
+    let notes = doctor.lines(|_| true);
     for note in notes.iter().filter(|_| !args.quiet) {
         complain(NAME, &anyhow::Error::msg(note.clone()));
     }
@@ -136,6 +139,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             limit_unit,
             tasks_by_gpus: &gpus,
             notes: &notes,
+            note_codes: doctor.findings.iter().map(NoteCode::of).collect(),
         })?,
         false => in_tables(trace, &description, &limits(&description, limit_unit, &gpus)),
     };

@@ -17,12 +17,12 @@ use serde::Serialize;
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
+use traces::ReadOptions;
 use traces::events::{Happened, TaskKey};
 use traces::history::History;
 use traces::internal::RunEnd;
 use traces::recorded::Recorded;
 use traces::sample::Sample;
-use traces::{Finding, ReadOptions};
 use warnings::Warning;
 
 use super::NAME;
@@ -36,6 +36,7 @@ use crate::focus::Focus;
 use crate::internal::policy_files;
 use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
+use crate::notes::NoteCode;
 use crate::records::CsvFile;
 use crate::replay::{of_point, of_replay_in};
 use crate::run::{Feature, Run, RunConfig};
@@ -278,23 +279,6 @@ struct Noted<'a> {
     notes: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     note_codes: Vec<NoteCode<'a>>,
-}
-
-/// A note of the reader as values.
-#[derive(Serialize)]
-struct NoteCode<'a> {
-    code: &'static str,
-    count: u64,
-    /// The place of the first occurrence.
-    file: &'a str,
-    line: u64,
-}
-
-impl<'a> NoteCode<'a> {
-    fn of(finding: &'a Finding) -> Self {
-        let Finding { count, example, .. } = finding;
-        Self { code: finding.code(), count: *count, file: &example.file, line: example.line }
-    }
 }
 
 /// Returns a progress bar, which shows only on a terminal.

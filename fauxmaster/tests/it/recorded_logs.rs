@@ -76,6 +76,7 @@ fn width_is_gpus_in_a_gpu_cluster_and_json_has_the_notes() {
     assert!(report["notes"].to_string().contains("unread columns: colour"));
     let codes = report["note_codes"].as_array().unwrap();
     assert!(codes.iter().any(|note| note["code"] == "unread_columns"), "{codes:?}");
+    assert_eq!(codes.len(), report["notes"].as_array().unwrap().len());
 }
 
 #[test]

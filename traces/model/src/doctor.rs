@@ -205,13 +205,8 @@ impl Examiner {
         self.doctor.findings.sort_by_key(|finding| finding.kind);
     }
 
-    /// Says how a file is read.
-    pub fn tell(&mut self, file: &str, text: String) {
-        self.tell_about(Topic::Reading, file, text);
-    }
-
     /// Says how a file is read, in a note that other code can find by its topic.
-    pub fn tell_about(&mut self, topic: Topic, file: &str, text: String) {
+    pub fn tell(&mut self, topic: Topic, file: &str, text: String) {
         let (kind, example) = (
             FindingKind::ImputedValue,
             Example { file: file.to_owned(), line: 1, detail: one_line(&text) },
@@ -224,7 +219,7 @@ impl Examiner {
     pub fn tell_once(&mut self, topic: Topic, file: &str, text: String) {
         let text = one_line(&text);
         if self.doctor.findings.iter().all(|it| it.is_count() || it.example.detail != text) {
-            self.tell_about(topic, file, text);
+            self.tell(topic, file, text);
         }
     }
 

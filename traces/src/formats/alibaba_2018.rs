@@ -22,7 +22,7 @@ use crate::machines;
 use crate::machines::cluster::of_cluster;
 
 pub(super) const FORMAT: Format = Format {
-    takes: [true, false],
+    takes_columns: false,
     ..Format::of_jobs(
         [
             "alibaba-2018",

@@ -17,7 +17,7 @@ use crate::machines;
 use crate::machines::cluster::of_cluster;
 
 pub(super) const FORMAT: Format = Format {
-    takes: [true, false],
+    takes_columns: false,
     ..Format::of_jobs(
         ["batsim", "batsim:FILE", "a Batsim workload that uses delay profiles"],
         |it| it.start.contains("\"subtime\"") && it.start.contains("\"profile\""),

@@ -73,7 +73,7 @@ pub(super) const OPENB: Format = Format {
         *parents = Parents::None;
         openb::history(&source.given, &source.lists()?, cluster, *options, examiner, hash)
     }),
-    takes: [true, false],
+    takes_cluster: true,
     recognises: |it| it.has_columns(&["cpu_milli", "num_gpu", "gpu_milli"]),
     ..Format::new(
         "openb",
@@ -135,7 +135,8 @@ pub(super) const SWF: Format = Format {
             || it.start.contains("MaxNodes:")
             || it.start.lines().any(is_job)
     },
-    takes: [true; 2],
+    takes_cluster: true,
+    takes_columns: true,
     ..Format::new("swf", "swf:FILE", "an HPC job log in the Standard Workload Format")
 };
 

@@ -42,12 +42,8 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                 Some(machines) => {
                     file.choice()
                         .into_iter()
-                        .for_each(|choice| reader.examiner.tell(&file.label, choice));
-                    reader.examiner.tell_about(
-                        Topic::Totals,
-                        &file.label,
-                        machines::summary(&machines),
-                    );
+                        .for_each(|choice| reader.examiner.tell(Topic::Sheet, &file.label, choice));
+                    reader.examiner.tell(Topic::Totals, &file.label, machines::summary(&machines));
                     machines
                 }
                 None => machine_table::read(reader, &file, &PRESET.machine_defaults())?,
@@ -109,6 +105,6 @@ fn by_day(
     let said = format!(
         "each virtual cluster has its largest size of {count} days, which makes {gpus} GPUs; a day had {least} to {most}"
     );
-    reader.examiner.tell(&file.label, said);
+    reader.examiner.tell(Topic::InferredCluster, &file.label, said);
     Ok(Some(all))
 }

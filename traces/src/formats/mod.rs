@@ -96,10 +96,10 @@ pub(crate) fn of(source: &Source) -> Result<&'static Format, TraceError> {
         return Err(not_found::unknown_format(source));
     }
     let reading = &source.reading;
-    if !reading.cluster.is_empty() && !format.takes[0] {
+    if !reading.cluster.is_empty() && !format.takes_cluster {
         return Err(source.error("it has machines of its own, so --cluster does not apply"));
     }
-    if !reading.columns.is_empty() && !format.takes[1] {
+    if !reading.columns.is_empty() && !format.takes_columns {
         return Err(source.error("its columns are fixed, so --columns does not apply"));
     }
     if reading.slurm_conf.is_some() && !format.is_log() {

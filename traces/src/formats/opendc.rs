@@ -194,7 +194,7 @@ fn hosts(reader: &mut Reader<'_>, path: &Path) -> Result<Vec<Machine>, TraceErro
                 (Some(text), _) => text.replace(' ', "").replace("Bytes", "").replace("bytes", ""),
                 (None, Some(number)) if number >= MIB_COUNT_MAX => {
                     reader.examiner.tell_once(
-                        Topic::Reading,
+                        Topic::DoubtfulUnit,
                         &file.label,
                         format!("a memory of {number} is too large for MiB, and is read as bytes"),
                     );

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use cell::{Bytes, Capacity, MilliCpu, Resources};
 use traces_model::error::TraceError;
 use traces_model::history::History;
+use traces_model::topic::Topic;
 use traces_tables::input::{self, find_table};
 use traces_tables::records::Records;
 use traces_tables::rows::{Layout, rounded};
@@ -16,7 +17,7 @@ use crate::source::Source;
 
 pub(super) const GOOGLE_SERVICES: Format = Format {
     history: Some(google_services),
-    takes: [true, false],
+    takes_cluster: true,
     is_job_table: true,
     ..Format::new(
         "google-2011-services",
@@ -27,7 +28,7 @@ pub(super) const GOOGLE_SERVICES: Format = Format {
 
 pub(super) const BITBRAINS: Format = Format {
     history: Some(bitbrains),
-    takes: [true, false],
+    takes_cluster: true,
     is_job_table: true,
     ..Format::new(
         "bitbrains",
@@ -184,7 +185,7 @@ fn google_services(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         jobs.len(),
         jobs.values().filter(|job| job.task_count > REPLICAS_MAX).count()
     );
-    reader.examiner.tell(&reader.source.format, note);
+    reader.examiner.tell(Topic::ServicesLeftOut, &reader.source.format, note);
 
     let service = |(id, job): (u64, GoogleJob)| {
         let cpu = job.usage_of_a_task(&job.cpu, GOOGLE_MILLI_CPU);

@@ -34,7 +34,7 @@ use crate::services;
 
 pub(crate) const FORMAT: Format = Format {
     history: Some(history),
-    takes: [true, false],
+    takes_cluster: true,
     is_job_table: true,
     ..Format::new(
         "generated",

@@ -27,6 +27,7 @@ use traces_model::history::History;
 use traces_model::keys::{original_job, small};
 use traces_model::kinship::Kinship;
 use traces_model::place::Place;
+use traces_model::topic::Topic;
 use traces_model::usage::Usage;
 use traces_tables::input::{Reach, files_in, label};
 use traces_tables::rows::plain;
@@ -40,7 +41,7 @@ use crate::rules::{Rules, Test};
 pub(crate) const FORMAT: Format = Format {
     history: Some(history),
     recognises: |it| it.has_entry("instance_events"),
-    takes: [false, true],
+    takes_columns: true,
     ..Format::new(
         "google-2019",
         "google-2019:DIR",
@@ -66,10 +67,9 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Rows, TraceError> {
             Some(table) => files.push((table, path)),
             None if name == ExportSettings::FILE => {
                 let settings = ExportSettings::parse(&reader.read(&path)?, source)?;
-                settings
-                    .caveats
-                    .iter()
-                    .for_each(|it| reader.examiner.tell(&label(&path), it.clone()));
+                settings.caveats.iter().for_each(|it| {
+                    reader.examiner.tell(Topic::ExportCaveat, &label(&path), it.clone())
+                });
                 rows.settings = Some(settings);
             }
             None => reader.examiner.note_unread_file(&label(&path), "its path names no table"),

@@ -77,7 +77,7 @@ impl EligibleColumn {
         let holds_flags = self.has_value && !self.has_value_other_than_0_or_1;
         if holds_flags && !self.is_chosen {
             let note = "`eligible` holds only 0 and 1, so it is not read as a time";
-            return examiner.tell_once(Topic::Reading, file, note.to_owned());
+            return examiner.tell_once(Topic::EligibleFlags, file, note.to_owned());
         }
         for LateArrival { row, time_us } in self.late_arrivals {
             jobs.rows[row].submit = Some(time_us);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::doctor::Examiner;
+use traces_model::topic::Topic;
 
 use super::read::Jobs;
 use super::span::{self, Amounts, CPU, DISK, GPU, RAM};
@@ -173,7 +174,10 @@ pub(super) fn divide(
             return Err(format!("its GPU types make more than {COUNT_MAX} machines"));
         }
     }
-    of_divided.into_iter().chain(of_undivided).for_each(|note| examiner.tell(&jobs.file, note));
+    of_divided
+        .into_iter()
+        .chain(of_undivided)
+        .for_each(|note| examiner.tell(Topic::SplitNodes, &jobs.file, note));
     Ok(whole_nodes)
 }
 

@@ -73,8 +73,12 @@ pub(crate) fn machines_of(
             .into_iter()
             .try_for_each(|it| machines::add_node(&mut all, it))
             .map_err(|it| source.error(it))?;
-        reader.examiner.tell(conf, format!("its {count} nodes are read as {} machines", all.len()));
-        reader.examiner.tell_about(Topic::Totals, conf, machines::summary(&all));
+        reader.examiner.tell(
+            Topic::SplitNodes,
+            conf,
+            format!("its {count} nodes are read as {} machines", all.len()),
+        );
+        reader.examiner.tell(Topic::Totals, conf, machines::summary(&all));
         return Ok(all);
     }
     let mut all = stated(reader, table, jobs, preset)?;
@@ -94,7 +98,7 @@ pub(crate) fn machines_of(
     let said = format!(
         "of its nodes only the features{and_types} are read, for the {count} machines that have their names"
     );
-    reader.examiner.tell(conf, said);
+    reader.examiner.tell(Topic::UnreadSlurmSettings, conf, said);
     Ok(all)
 }
 
@@ -124,9 +128,11 @@ fn stated(
         } else {
             "is so large that hardly a job waits, for lack of starts"
         };
-        reader
-            .examiner
-            .tell(&jobs.file, format!("the cluster is inferred from {by}, and {doubt}: {written}"));
+        reader.examiner.tell(
+            Topic::InferredCluster,
+            &jobs.file,
+            format!("the cluster is inferred from {by}, and {doubt}: {written}"),
+        );
         return Ok(inferred.machines);
     }
     match (table, of_cluster(reader)?) {

@@ -3,6 +3,7 @@
 use traces_model::doctor::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
+use traces_model::topic::Topic;
 use traces_tables::mapped::{look_like_day_numbers, pasteable};
 
 use super::build::{DATE_US_MIN, DAY_US};
@@ -71,13 +72,18 @@ pub(super) fn check(jobs: &mut Jobs, columns: &Columns, examiner: &mut Examiner)
     if columns.has_ids {
         count_repeated_rows(jobs, examiner);
     }
-    let warnings = [
-        columns.day_number_advice.clone().filter(|_| has_day_numbers(&jobs.rows)),
-        columns.requested.as_ref().and_then(|it| overrun_limits(&jobs.rows, it)),
-        columns.workbook_duration.as_ref().and_then(|column| durations_in_days(&jobs.rows, column)),
-        lead_in(&jobs.rows),
-    ];
-    warnings.into_iter().flatten().for_each(|it| examiner.tell(&jobs.file, it));
+    let mut tell = |topic, doubt: Option<String>| {
+        doubt.into_iter().for_each(|doubt| examiner.tell(topic, &jobs.file, doubt));
+    };
+    let (rows, Columns { day_number_advice, requested, workbook_duration, .. }) =
+        (&jobs.rows, columns);
+    tell(Topic::DoubtfulUnit, day_number_advice.clone().filter(|_| has_day_numbers(rows)));
+    tell(Topic::OverrunLimits, requested.as_ref().and_then(|column| overrun_limits(rows, column)));
+    tell(
+        Topic::DoubtfulUnit,
+        workbook_duration.as_ref().and_then(|column| durations_in_days(rows, column)),
+    );
+    tell(Topic::LeadIn, lead_in(rows));
 }
 
 /// Lets a job that was submitted at 0 among dates arrive at its start, or leaves it out.

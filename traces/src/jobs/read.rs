@@ -190,6 +190,7 @@ pub(crate) fn table_files(
 }
 
 impl Jobs {
+    /// Begins an empty list. `file` names it in messages, and `spans` is as in a [`Preset`].
     pub(crate) fn new(file: Arc<str>, spans: bool) -> Self {
         let names = |none: &str| Names { all: vec![none.to_owned()], numbers: HashMap::new() };
         Self {
@@ -242,9 +243,11 @@ impl Jobs {
                 .is_ok_and(|it| it.parent().is_some_and(|it| label(it).contains('=')))
         };
         if paths.iter().any(is_keyed) {
-            reader
-                .examiner
-                .tell(&name, "the values in the names of its folders are not read".into());
+            reader.examiner.tell(
+                Topic::FolderValues,
+                &name,
+                "the values in the names of its folders are not read".into(),
+            );
         }
         let files: Vec<InputFile> =
             paths.iter().map(|it| reader.read_table(it)).collect::<Result<_, _>>()?;
@@ -313,14 +316,14 @@ impl Jobs {
             has(STEPS) && (!has_times || user.iter().any(|it| it.field == FIELDS[STEPS].name));
         if has_steps {
             examiner.tell_once(
-                Topic::Reading,
+                Topic::UnitOfWork,
                 &file.label,
                 "its work is in steps, so only a replay with --speeds knows its run times"
                     .to_owned(),
             );
         } else if has(STEPS) {
             examiner.tell_once(
-                Topic::Reading,
+                Topic::UnitOfWork,
                 &file.label,
                 "its run times are the work; --columns steps=COLUMN takes the steps".to_owned(),
             );

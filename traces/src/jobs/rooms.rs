@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cell::{Constraint, Machine};
 use traces_model::doctor::Examiner;
 use traces_model::finding::FindingKind;
+use traces_model::topic::Topic;
 
 use super::read::{JobRow, Jobs};
 use crate::machines::{Partitions, Room, features, gpu_types};
@@ -47,13 +48,13 @@ impl Rooms {
                 names.len() - 1,
                 names[1]
             );
-            examiner.tell(&jobs.file, said);
+            examiner.tell(Topic::Partitions, &jobs.file, said);
         }
         if let Some([one, other]) = partitions.sharing(names) {
             let said = format!(
                 "partitions such as {one} and {other} share machines; but for --queue slurm, each has a queue of its own, and that whose first job came first is served first"
             );
-            examiner.tell(&jobs.file, said);
+            examiner.tell(Topic::Partitions, &jobs.file, said);
         }
         let mut rooms = BTreeMap::new();
         for at in 0..jobs.rows.len() {

@@ -126,13 +126,14 @@ pub(crate) fn read(
             add_node(&mut machines, node).map_err(|problem| reader.source.error(problem))?;
         }
         reader.examiner.tell(
+            Topic::SplitNodes,
             &file.label,
             format!("its {node_count} nodes are read as {} machines", machines.len()),
         );
     } else {
         machines = read_rows(file, &choices(reader)?, defaults, &mut reader.examiner)?;
     }
-    reader.examiner.tell_about(Topic::Totals, &file.label, summary(&machines));
+    reader.examiner.tell(Topic::Totals, &file.label, summary(&machines));
     Ok(machines)
 }
 
@@ -166,7 +167,7 @@ pub(crate) fn read_rows(
             "without NODELIST, a node counts once for each of its partitions; {}",
             listings::ADVICE
         );
-        examiner.tell(&file.label, doubt);
+        examiner.tell(Topic::RepeatedNodes, &file.label, doubt);
     }
 
     let mut inventory = Inventory::default();
@@ -268,7 +269,7 @@ impl Inventory {
                 .map_err(|problem| wrong(most.map_or(COUNT, |_| MAX), &problem))?;
         }
         if piece_count > 1 && self.machines.len() > count_before {
-            let rows = "nodes with more GPUs than a machine may have, divided into equal machines";
+            let rows = "nodes with more GPUs than a machine may have, divided into machines of nearly equal size";
             let detail = || {
                 let each = gpus / piece_count;
                 let or_more = if gpus.is_multiple_of(piece_count) {

@@ -3,6 +3,7 @@
 use cell::{Bytes, Machine};
 use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::topic::Topic;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::Choice;
 use traces_tables::mapped::units::Kind;
@@ -96,7 +97,7 @@ impl Asked {
     ) {
         if self.memory.is_none() && lines.iter().any(|line| line.memory.is_some()) {
             let said = "requested memory does not constrain placement; it does with --columns ram=10 and --cluster";
-            examiner.tell(&file.label, said.to_owned());
+            examiner.tell(Topic::MemoryIgnored, &file.label, said.to_owned());
         }
         let first = lines.iter().find_map(|line| line.partition.as_ref());
         let has_several =
@@ -104,7 +105,7 @@ impl Asked {
         if self.partition.is_none() && first.is_some() && (has_several || is_declared) {
             let said =
                 "the partitions are joined into one pool; --columns partition=16 keeps them apart";
-            examiner.tell(&file.label, said.to_owned());
+            examiner.tell(Topic::Partitions, &file.label, said.to_owned());
         }
     }
 }

@@ -7,6 +7,7 @@ use traces_model::error::{TraceError, quoted};
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_model::place::Place;
+use traces_model::topic::Topic;
 use traces_model::usage::Usage;
 use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
 use traces_tables::input::{self, InputFile, InputHash};
@@ -90,7 +91,7 @@ pub fn read_usage(
             .advice_about_day_numbers(TIME)
             .filter(|_| look_like_day_numbers(first_us, last_us))
         {
-            examiner.tell(&file.label, advice);
+            examiner.tell(Topic::DoubtfulUnit, &file.label, advice);
         }
         let mut conflicts = Vec::new();
         let curves = subjects.into_curves(&file, &mut conflicts)?;

@@ -10,6 +10,7 @@ use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::history::{Act, Arrival, Decision, History, Life, Outside, What};
 use traces_model::keys::{TaskKey, small};
+use traces_model::topic::Topic;
 
 use super::demand::{Demand, End, path};
 use super::log::Log;
@@ -69,6 +70,7 @@ pub(super) fn history(
     let demands = Demand::all(log, &rows, examiner);
     let pod_count: usize = demands.iter().map(|demand| demand.stays.len()).sum();
     examiner.tell(
+        Topic::RecordedObjects,
         file,
         format!(
             "nodes: {}; pods: {pod_count}; pods that only replace victims: {}",

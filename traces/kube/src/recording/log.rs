@@ -9,6 +9,7 @@ use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
+use traces_model::topic::Topic;
 
 use super::lines::{Line, LineType, RECORDING_VERSION};
 use super::nodes::SKEW_US;
@@ -178,6 +179,7 @@ impl Log {
             // The watch of pods may have gone on while that of another kind had failed.
             self.now_us = gap.time_us.max(self.begin_us).max(self.last_pod_us);
             examiner.tell(
+                Topic::RecordingGap,
                 &gap.value.file,
                 format!(
                     "the recording ends in a gap from {} s on, and is replayed up to {} s",

@@ -13,6 +13,7 @@ use traces_model::catalogue::{self, Listed};
 use traces_model::doctor::Examiner;
 use traces_model::history::daemons::{Daemon, rename};
 use traces_model::history::{History, What};
+use traces_model::topic::Topic;
 
 use super::{NEVER, nodes};
 use crate::node::machine;
@@ -371,6 +372,7 @@ pub fn price_nodes(types: &[Listed], history: &mut History) -> Result<(), String
     }
     let mut examiner = Examiner::of(std::mem::take(&mut history.doctor));
     examiner.tell(
+        Topic::ReplacedMachines,
         "--catalogue",
         "a recording keeps its own node types, and takes only their price, boot time and power"
             .to_owned(),

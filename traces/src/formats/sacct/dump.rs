@@ -530,7 +530,7 @@ impl Rows for Dump<'_> {
         let file = &self.file.label;
         if self.is_inferred {
             let names = self.names.join("|");
-            examiner.tell_once(Topic::Reading, file, format!("there is no header, and the values show {names}; name others as in --columns user=column2"));
+            examiner.tell_once(Topic::Columns, file, format!("there is no header, and the values show {names}; name others as in --columns user=column2"));
         }
         for (kind, note, tally) in [
             (FindingKind::TitleLine, FindingKind::TitleLine.note(), &mut self.titles),

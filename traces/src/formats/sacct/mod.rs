@@ -14,6 +14,7 @@ use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
+use traces_model::topic::Topic;
 use traces_tables::mapped::units::Kind;
 use traces_tables::rows::rounded;
 
@@ -211,7 +212,7 @@ fn gpus_in(list: &str, node_count: u32) -> Option<u64> {
 fn finish(jobs: &mut Jobs, examiner: &mut Examiner) {
     if !jobs.has_ids {
         let said = "without JobID, steps cannot be told from jobs, and count as jobs unless sacct ran with --allocations";
-        examiner.tell(&jobs.file, said.to_owned());
+        examiner.tell(Topic::StepsAsJobs, &jobs.file, said.to_owned());
     }
     drop_repeated(jobs, examiner);
     censor_running(jobs);

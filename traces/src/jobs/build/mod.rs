@@ -85,11 +85,7 @@ fn set_clock(jobs: &Jobs, examiner: &mut Examiner) -> u64 {
         i64::try_from(origin_us).ok().and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
     if let Some(origin) = origin.filter(|_| origin_us > 0) {
         let day = origin.strftime("%Y-%m-%d");
-        examiner.tell_about(
-            Topic::Clock,
-            &jobs.file,
-            format!("the trace's clock begins at {day} 00:00"),
-        );
+        examiner.tell(Topic::Clock, &jobs.file, format!("the trace's clock begins at {day} 00:00"));
     }
     origin_us
 }

@@ -2,6 +2,7 @@
 
 use cell::{Machine, MilliCpu};
 use traces_model::error::TraceError;
+use traces_model::topic::Topic;
 
 use crate::format::Reader;
 use crate::jobs::read::{JobRow, Jobs};
@@ -45,22 +46,31 @@ pub(super) fn compare(
         return Err(reader.source.error("its machines have neither CPUs nor GPUs"));
     }
 
-    let mut tell = |note: String| reader.examiner.tell(&jobs.file, note);
+    let mut tell = |topic, note: String| reader.examiner.tell(topic, &jobs.file, note);
     if !has.cpu {
         // Policies and metrics go by CPU first, so it stands in for the GPUs.
         for machine in machines.iter_mut() {
             machine.capacity.cpu = MilliCpu(u64::from(machine.capacity.gpu_count) * 1000);
         }
-        tell("the machines state no CPUs, so each GPU counts as one core".into());
+        tell(
+            Topic::GpusAsCores,
+            "the machines state no CPUs, so each GPU counts as one core".into(),
+        );
     }
     if !has.ram && jobs.rows.iter().any(|job| job.ram.is_some_and(|bytes| bytes > 0)) {
-        tell("the machines state no memory, so it does not constrain placement".into());
+        tell(
+            Topic::MemoryIgnored,
+            "the machines state no memory, so it does not constrain placement".into(),
+        );
     }
     if has.gpu && jobs.rows.iter().all(|job| job.milli_gpu == 0) {
-        tell(format!("the machines have GPUs, but no job asks for one; {}", jobs.gpu_advice));
+        tell(
+            Topic::UnusedGpus,
+            format!("the machines have GPUs, but no job asks for one; {}", jobs.gpu_advice),
+        );
     }
     if let Some(warning) = near_misses(&reader.source.reading, machines, jobs) {
-        tell(warning);
+        tell(Topic::NearMisses, warning);
     }
     Ok(has)
 }

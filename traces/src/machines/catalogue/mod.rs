@@ -11,6 +11,7 @@ use traces_model::catalogue::{Listed, price_of, set_machines};
 use traces_model::doctor::{Doctor, Examiner};
 use traces_model::error::TraceError;
 use traces_model::history::{History, What};
+use traces_model::topic::Topic;
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::TableOptions;
 
@@ -132,7 +133,7 @@ impl Catalogue {
         keep_spare_out(history);
         if let Some(warning) = self.size_warning(&history.cell) {
             let mut examiner = Examiner::of(std::mem::take(&mut history.doctor));
-            examiner.tell("--catalogue", warning);
+            examiner.tell(Topic::NearMisses, "--catalogue", warning);
             history.doctor = examiner.finish();
         }
         Ok(())

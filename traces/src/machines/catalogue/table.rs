@@ -120,7 +120,7 @@ pub(super) fn read(
         let problem = format!("the catalogue has none that can be had{}", examiner.why_no_rows());
         return Err(table.records.place().field("type", problem));
     }
-    examiner.tell_about(Topic::Totals, &file.label, summary(&types));
+    examiner.tell(Topic::Totals, &file.label, summary(&types));
     Ok(types)
 }
 

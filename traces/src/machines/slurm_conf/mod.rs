@@ -17,6 +17,7 @@ use cell::Machine;
 use cell::queue::SlurmSettings;
 use traces_model::error::TraceError;
 use traces_model::place::Place;
+use traces_model::topic::Topic;
 use traces_tables::input::{self, InputFile};
 use traces_tables::rows::{FIELD_BYTES_MAX, too_long};
 
@@ -83,9 +84,11 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
             &machine_table::Defaults::default(),
             &mut reader.examiner,
         )?;
-        reader
-            .examiner
-            .tell(name, "it lists only nodes, so Slurm's default settings apply".to_owned());
+        reader.examiner.tell(
+            Topic::SlurmSettings,
+            name,
+            "it lists only nodes, so Slurm's default settings apply".to_owned(),
+        );
     } else {
         reader.slurm_nodes = conf.read_nodes(reader, &path, &file, name)?;
     }
@@ -99,18 +102,24 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
     });
     let SlurmSettings { age_weight, fair_share_weight, size_weight, .. } = settings;
     let weights = format!("age {age_weight}, fair share {fair_share_weight}, size {size_weight}");
-    reader
-        .examiner
-        .tell(name, format!("--queue slurm takes the weights {weights}, and {backfilling}"));
+    reader.examiner.tell(
+        Topic::SlurmSettings,
+        name,
+        format!("--queue slurm takes the weights {weights}, and {backfilling}"),
+    );
     if fair_share_weight > 0 {
-        reader.examiner.tell(name, ONLY_ACTIVE_USERS.to_owned());
+        reader.examiner.tell(Topic::SlurmSettings, name, ONLY_ACTIVE_USERS.to_owned());
     }
     for (what, names) in [
         ("ignored, though they bear on scheduling", conf.ignored),
         ("unread parameters", conf.unread),
     ] {
         if !names.is_empty() {
-            reader.examiner.tell(name, format!("{what}: {}", Vec::from_iter(names).join(", ")));
+            reader.examiner.tell(
+                Topic::UnreadSlurmSettings,
+                name,
+                format!("{what}: {}", Vec::from_iter(names).join(", ")),
+            );
         }
     }
     Ok(Some(settings))
@@ -122,6 +131,7 @@ pub(crate) fn nodes_of(
     file: &InputFile,
 ) -> Result<Vec<Machine>, TraceError> {
     reader.examiner.tell(
+        Topic::UnreadSlurmSettings,
         &file.label,
         "only its nodes are read; --slurm-conf also reads its settings".to_owned(),
     );
@@ -129,7 +139,11 @@ pub(crate) fn nodes_of(
     let nodes = conf.read_nodes(reader, Path::new(&*file.label), file, &file.label)?;
     let ignored = Vec::from_iter(conf.ignored_of_nodes);
     if !ignored.is_empty() {
-        reader.examiner.tell(&file.label, format!("ignored keys of nodes: {}", ignored.join(", ")));
+        reader.examiner.tell(
+            Topic::UnreadSlurmSettings,
+            &file.label,
+            format!("ignored keys of nodes: {}", ignored.join(", ")),
+        );
     }
     Ok(nodes)
 }
@@ -138,7 +152,11 @@ pub(crate) fn nodes_of(
 pub(crate) fn tell_unused_nodes(reader: &mut Reader<'_>) {
     if let (Some(name), false) = (&reader.source.reading.slurm_conf, reader.slurm_nodes.is_empty())
     {
-        reader.examiner.tell(name, "its nodes are not read, because the trace has its own".into());
+        reader.examiner.tell(
+            Topic::UnreadSlurmSettings,
+            name,
+            "its nodes are not read, because the trace has its own".into(),
+        );
     }
 }
 
@@ -203,7 +221,7 @@ impl Conf {
             let note = format!(
                 "{unused_count} of its nodes are left out: they are in no partition, or not up"
             );
-            reader.examiner.tell(name, note);
+            reader.examiner.tell(Topic::NodesLeftOut, name, note);
         }
         Ok(nodes)
     }

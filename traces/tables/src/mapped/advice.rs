@@ -142,7 +142,7 @@ impl Table<'_> {
         let fields = 0..self.opening.schema.fields.len();
         for field in fields.filter(|&field| self.mapping.is_open(field) && is_missed(field)) {
             if let Some(advice) = self.advice_for(field) {
-                examiner.tell_once(Topic::Reading, &self.records.file.label, advice);
+                examiner.tell_once(Topic::LikelyColumn, &self.records.file.label, advice);
             }
         }
     }

@@ -235,7 +235,7 @@ impl<'a> Table<'a> {
             if !others.is_empty() {
                 let others = listed(&others);
                 examiner.tell_once(
-                    Topic::Reading,
+                    Topic::Sheet,
                     &file.label,
                     format!("the sheet {} is read, and not {others}", quoted(sheet)),
                 );
@@ -270,7 +270,7 @@ impl<'a> Table<'a> {
             };
             if std::mem::take(&mut is_at_units) {
                 examiner.tell_once(
-                    Topic::Reading,
+                    Topic::RowOfUnits,
                     &records.file.label,
                     "the row below the header is read as the columns' units".to_owned(),
                 );
