@@ -113,13 +113,13 @@ fn reword_warnings(header: &mut Map<String, Value>) {
 }
 
 #[test]
-fn a_benchmark_keeps_its_page_when_all_warnings_are_reworded() {
+fn a_benchmark_keeps_its_caveat_when_all_warnings_are_reworded() {
     let suite = "title: Mine
 version: 1
 share: 50%
 seeds: 2
-policies: [best-fit, e-pvm]
-cases: { queue: { about: a queue, run: replay, options: { trace: 'jobs:jobs.csv', cluster: '1:cpu=4', queue: sjf } } }
+policies: [best-fit, 'best-fit --queue sjf']
+cases: { queue: { about: a queue, run: replay, options: { trace: 'jobs:jobs.csv', cluster: '1:cpu=4' } } }
 ";
     for statistics in ["", "statistics: paired\n"] {
         let site = site(QUEUES);
@@ -131,7 +131,7 @@ cases: { queue: { about: a queue, run: replay, options: { trace: 'jobs:jobs.csv'
         );
 
         let page = site.read("out/index.html");
-        assert!(page.contains("oracle") && !page.contains("In other words."), "{page}");
+        assert!(page.contains("Oracle (knows true run times): best-fit --queue sjf."), "{page}");
     }
 }
 

@@ -80,7 +80,7 @@ fn queues_combine_with_policies_and_mistakes_lead_to_them() {
 #[test]
 fn a_gpu_cluster_is_judged_by_completion_time_and_gpus() {
     let said = site("", "gpu").run(&format!("{REPLAY} 1:cpu=64,gpu=4 --queue fcfs,easy"));
-    assert!(said.contains("easy does best: the mean job completion time is 733 s"), "{said}");
+    assert!(said.contains("easy does best: the mean job completion time is 12.2 min"), "{said}");
     assert!(said.contains("GPUs allocated") && !said.contains("CPU demand"), "{said}");
 }
 

@@ -109,6 +109,7 @@ fn replace_hash(site: &Site, stored: &str, changed: &str) {
 fn check_rewording(command: &str, sentences: &[&str], code_keys: &[&str]) {
     let site = Site::new(STUDY);
     site.write(CELL_FILE, CELL);
+    site.write("jobs.csv", "id,submit,duration,cpu\na,0,1000,4\nb,10,900,4\nc,20,10,4\n");
     site.run(&format!("{command} --out out"));
     let stored = site.read("out/results.json");
     let results: Value = serde_json::from_str(&stored).unwrap();
@@ -148,7 +149,7 @@ fn a_comparison_is_verified_whatever_the_words_of_its_answers() {
 #[test]
 fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts_and_warnings() {
     check_rewording(
-        "replay --trace swf:log.swf --warm-up 0s --queue fcfs,easy --seeds 0",
+        "replay --trace jobs.csv --cluster 1:cpu=4 --queue fcfs,sjf --seeds 0",
         &[
             "/conclusions/0/verdict",
             "/conclusions/0/evidence/0",
