@@ -125,8 +125,6 @@ fn read_window(
     named.reading.machine_form = form;
     let wrong = |problem: String| named.error(problem);
     if named.reading.at.is_some() {
-        // A missing file is the likelier mistake, since its name may look like this option.
-        formats::of(&named)?;
         return Err(named.error("--at is for packing; --from and --for choose a window"));
     }
     let length_us = named.reading.length_us().map_err(wrong)?;

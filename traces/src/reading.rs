@@ -61,6 +61,12 @@ impl Reading {
         !self.cluster.is_empty() || self.catalogue.is_some()
     }
 
+    /// Whether each value of `--from`, `--for` and `--at` is a time.
+    pub(crate) fn has_valid_times(&self) -> bool {
+        let at = self.at.iter().filter(|at| *at != "peak");
+        at.chain(&self.from).chain(&self.length).all(|text| Self::time_us(text, 0).is_some())
+    }
+
     /// Takes the parts of `--columns` out that are not about the trace's own tables.
     pub(crate) fn take_side_columns(&mut self) -> Vec<String> {
         let parts = self

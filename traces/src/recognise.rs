@@ -104,6 +104,7 @@ fn existing_paths(text: &str) -> Option<Vec<PathBuf>> {
 }
 
 /// Takes what looks like options for a part of the path, as in `week --at work.csv`, if only then the path exists.
+/// If no path exists, an option whose value is no time stays in the path, so that the error names the whole file.
 fn with_whole_path(source: Source) -> Source {
     let exists = |source: &Source| match (&source.path, names_format(source)) {
         (None, true) => true,
@@ -115,12 +116,14 @@ fn with_whole_path(source: Source) -> Source {
     if ends.is_empty() || exists(&source) {
         return source;
     }
-    let longer = ends
+    let candidates = ends
         .into_iter()
         .chain([given.len()])
-        .map(|end| Source::new(&(escape(&given[..end]) + &given[end..])))
-        .find(exists);
-    longer.unwrap_or(source)
+        .map(|end| Source::new(&(escape(&given[..end]) + &given[end..])));
+    let is_plausible =
+        |candidate: &Source| source.path.is_none() && candidate.reading.has_valid_times();
+    let chosen = candidates.clone().find(exists).or_else(|| candidates.clone().find(is_plausible));
+    chosen.unwrap_or(source)
 }
 
 /// Whether a file has the content of a trace of any format, which need not be complete or free of errors.

@@ -73,9 +73,14 @@ fn a_file_whose_name_looks_like_options_is_read() {
 
 #[test]
 fn a_missing_file_is_reported_although_its_name_looks_like_an_option() {
-    let result = crate::history("logs/gone --at work.csv", STRICT, HistoryOptions::default());
+    let missing_file = |source: &str| match load(source, STRICT) {
+        Err(TraceError::Unreadable { file, .. }) => file,
+        other => panic!("{source}: {:?}", other.err()),
+    };
 
-    assert!(matches!(result, Err(TraceError::Unreadable { .. })), "{:?}", result.err());
+    assert_eq!(missing_file("gone --at work.csv"), "gone --at work.csv");
+    assert_eq!(missing_file("gone --at work.csv --cluster 1:cpu=4 --for 1h"), "gone --at work.csv");
+    assert_eq!(missing_file("gone.csv --at peak"), "gone.csv");
 }
 
 #[test]
