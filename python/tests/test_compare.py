@@ -46,16 +46,17 @@ def test_a_function_has_a_row_and_is_verified(cell: fm.Cell, tmp_path: Path) -> 
 
 
 def test_a_report_of_a_version_with_other_words_is_verified(cell: fm.Cell, tmp_path: Path) -> None:
-    fm.compare(cell, ["borg-hybrid"], trials=1, out=tmp_path)
-    results, manifest = tmp_path / "results.json", tmp_path / "manifest.json"
+    out = tmp_path / "out"
+    fm.compare(cell, ["borg-hybrid"], trials=1, out=out)
+    results, manifest = out / "results.json", out / "manifest.json"
     stored = results.read_bytes()
     reworded = stored.replace(b'"sentence": "', b'"sentence": "In other words: ')
     results.write_bytes(reworded)
-    assert not fm.verify(tmp_path)
+    assert not fm.verify(out)
 
     old_hash, new_hash = (hashlib.sha256(data).hexdigest().encode() for data in (stored, reworded))
     manifest.write_bytes(manifest.read_bytes().replace(old_hash, new_hash))
-    verification = fm.verify(tmp_path)
+    verification = fm.verify(out)
     assert verification.is_same, str(verification)
     assert verification == fm.Verification(verification.files)
 
