@@ -161,8 +161,8 @@ pub(crate) fn shown(unit: &str) -> String {
 pub(crate) fn with_unit(text: &str, kind: Kind) -> Option<(&str, f64)> {
     // Vantage writes `2 vCPUs for a 1h 12m burst`.
     let text = text
-        .split_once(" for a")
-        .filter(|_| text.ends_with("burst"))
+        .strip_suffix("burst")
+        .and_then(|rest| rest.split_once(" for a"))
         .map_or(text, |(amount, _)| amount);
     let (number, unit) = text.split_at(text.rfind(|c: char| c.is_ascii_digit())? + 1);
     let is_device = kind == Kind::Devices
