@@ -64,9 +64,9 @@ impl StoredResults {
                 || stored.iter().any(|stored| stored["code"] == *warning.code())
         };
         let Some(load) = results.loads.last_mut() else { return };
+        let Some(by_row) = &mut load.warnings else { return };
 
         // `rows` may end with a copy of `recorded`, whose warnings are the last.
-        let Some(by_row) = &mut load.warnings else { return };
         let of_reports = by_row.iter().take(results.rows.len()).zip(&mut results.rows);
         for (warnings, report) in of_reports.chain(by_row.last().zip(results.recorded.as_mut())) {
             let mut keeps = warnings.iter().map(is_kept);

@@ -204,7 +204,7 @@ impl Run {
         self.autoscaler.is_some() && policies.iter().all(is_built_in)
     }
 
-    /// Gives the warnings that follow from the options and the trace. `--recorded` runs no policy, and does not get them.
+    /// Gives the warnings that follow from the options and the trace. `--recorded` does not call this function.
     fn warn(&self, work: &mut Work, options: &Options) {
         self.warn_of_unused_columns(work);
         self.warn_of_missing_usage(work);
