@@ -3,8 +3,9 @@
 use std::io::{self, IsTerminal};
 
 use terminal::counted;
-use traces::internal::Topic;
-use traces::{Doctor, Finding, FindingKind};
+use traces::internal::ExtendedDoctor;
+use traces::{Finding, FindingKind};
+use warnings::Note;
 
 use crate::units::Units;
 
@@ -64,12 +65,12 @@ impl Detail {
     ///
     /// If brief output has no room for all notes, it keeps the most important ones.
     #[must_use]
-    pub fn notes(self, doctor: &Doctor) -> Vec<String> {
+    pub fn notes(self, doctor: &ExtendedDoctor) -> Vec<String> {
         if self != Self::Brief || doctor.findings.len() <= BRIEF_NOTES_MAX {
             return doctor.lines(|_| true);
         }
         let mut findings = Vec::from_iter(&doctor.findings);
-        findings.sort_by_key(|finding| rank(finding));
+        findings.sort_by_key(|finding| rank(finding, doctor.note(finding)));
         shortened(
             findings.into_iter().map(|finding| doctor.line(finding)).collect(),
             BRIEF_NOTES_MAX,
@@ -80,13 +81,13 @@ impl Detail {
 
 /// Returns the place of a note in brief output: the totals, what was lost, other doubts, and then the notes that even a
 /// flawless table gets.
-fn rank(finding: &Finding) -> u8 {
+fn rank(finding: &Finding, note: Option<&Note>) -> u8 {
     use FindingKind::{
         BrokenOffFile, MissingCapacity, OrphanConstraint, OrphanMachine, SkippedRow, TitleLine,
     };
 
-    match finding.topic() {
-        Some(Topic::Totals) => 0,
+    match note {
+        Some(Note::MachineTotals { .. } | Note::CatalogueTotals { .. }) => 0,
         None if matches!(finding.kind, SkippedRow | BrokenOffFile) => 1,
         None if matches!(
             finding.kind,
@@ -95,10 +96,10 @@ fn rank(finding: &Finding) -> u8 {
         {
             2
         }
-        Some(Topic::Columns) => 4,
-        Some(Topic::UnreadColumns) => 5,
-        Some(Topic::Clock) => 6,
-        Some(Topic::Format) => 7,
+        Some(Note::Columns { .. } | Note::GuessedColumns { .. }) => 4,
+        Some(Note::UnreadColumns { .. }) => 5,
+        Some(Note::Clock { .. }) => 6,
+        Some(Note::Format { .. }) => 7,
         None | Some(_) => 3,
     }
 }

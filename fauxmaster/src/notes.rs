@@ -5,8 +5,10 @@
 
 use scheduler::Policy;
 use serde::Serialize;
+use serde_json::{Map, Value};
+use traces::internal::{ExtendedDoctor, ExtendedTrace, Notes};
 use traces::{Concerns, Finding, FindingKind, Trace};
-use warnings::Warning;
+use warnings::{Note, Spelling, Warning};
 
 use crate::cli::complain;
 use crate::kube;
@@ -16,6 +18,25 @@ use crate::pack::Start;
 /// all notes.
 #[must_use]
 pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
+    // Without the values of its notes, a doctor has the words of the command line.
+    let doctor = ExtendedDoctor::new(trace.doctor.clone(), Notes::default());
+    lines(trace, doctor, policies, start, Spelling::CommandLine)
+}
+
+/// Returns all notes in the words of a front end. This is unstable.
+#[doc(hidden)]
+#[must_use]
+pub fn spelled(extended: &ExtendedTrace, spelling: Spelling) -> Vec<String> {
+    lines(&extended.trace, extended.doctor(), &[], Start::Empty, spelling)
+}
+
+fn lines(
+    trace: &Trace,
+    doctor: ExtendedDoctor,
+    policies: &[&Policy],
+    start: Start,
+    spelling: Spelling,
+) -> Vec<String> {
     if traces::is_bundled(&trace.source) {
         return Vec::new();
     }
@@ -26,7 +47,7 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
     let (has_kubernetes, has_others) = (has(true), has(false));
     let ignores_soft_rules =
         policies.is_empty() || policies.iter().any(|policy| !policy.abilities().honours_soft_rules);
-    let mut lines = trace.doctor.lines(|kind| match kind.concerns() {
+    let doctor = doctor.only(|&Finding { kind, .. }| match kind.concerns() {
         // A packing from the recorded state places waiting tasks too.
         _ if kind == FindingKind::WaitingTask && start == Start::Recorded => false,
         _ if kind == FindingKind::UnseenRule && !ignores_soft_rules => false,
@@ -34,11 +55,12 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
         Concerns::Borg => has_others,
         Concerns::Kubernetes => has_kubernetes,
     });
+    let mut lines = doctor.spelled_lines(spelling);
     lines.extend(
         policies
             .iter()
             .filter_map(|policy| version_hint(trace, policy))
-            .map(|hint| hint.to_string()),
+            .map(|hint| hint.text(spelling)),
     );
     lines
 }
@@ -68,12 +90,20 @@ pub(crate) struct NoteCode<'a> {
     /// The place of the first occurrence.
     file: &'a str,
     line: u64,
+    #[serde(flatten)]
+    values: Map<String, Value>,
 }
 
 impl<'a> NoteCode<'a> {
-    pub(crate) fn of(finding: &'a Finding) -> Self {
-        let Finding { count, example, .. } = finding;
-        Self { code: finding.code(), count: *count, file: &example.file, line: example.line }
+    pub(crate) fn all_of(doctor: &'a ExtendedDoctor) -> Vec<Self> {
+        let of = |finding: &'a Finding| Self {
+            code: finding.code(),
+            count: finding.count,
+            file: &finding.example.file,
+            line: finding.example.line,
+            values: doctor.note(finding).map(Note::values).unwrap_or_default(),
+        };
+        doctor.findings.iter().map(of).collect()
     }
 }
 

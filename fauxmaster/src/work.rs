@@ -16,6 +16,7 @@ use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
 use replay::{Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole};
 use traces::history::{History, HistoryOptions};
+use traces::internal::{ExtendedTrace, TraceName};
 use traces::speeds::WorkUnit;
 use traces::{ReadOptions, Reading, Spool, Trace};
 use warnings::Warning;
@@ -32,6 +33,8 @@ const NOT_DRAWN_FROM: &str = "no workload can be drawn from a Kubernetes recordi
 pub struct Work {
     /// The recording.
     pub recording: History,
+    /// The name of the recording.
+    name: Arc<TraceName>,
     synthetic: Option<Spec>,
     /// The rest of a long trace, of which `recording` is the first window.
     spool: Option<Arc<Spool>>,
@@ -60,8 +63,8 @@ pub struct Work {
     pub(crate) usage_sha256: String,
 }
 
-fn is_generated(trace: &str) -> bool {
-    trace.starts_with(Steady::PREFIX) || trace.starts_with(Spec::PREFIX)
+fn is_generated(trace: &TraceName) -> bool {
+    [Steady::PREFIX, Spec::PREFIX].iter().any(|prefix| trace.without_options().starts_with(prefix))
 }
 
 /// Does the same as [`traces::load`], also for a moment of a generated trace.
@@ -69,23 +72,37 @@ fn is_generated(trace: &str) -> bool {
 /// # Errors
 /// As that does.
 pub fn load(trace: &str, options: ReadOptions) -> anyhow::Result<Trace> {
-    let (name, mut reading) = Reading::split(trace);
-    let Some(at) = reading.at.take().filter(|_| is_generated(trace)) else {
-        return Ok(traces::load(trace, options)?);
+    Ok(load_extended(trace, options)?.trace)
+}
+
+/// Does the same as [`load`], and keeps the values of the notes. This is unstable.
+#[doc(hidden)]
+pub fn load_extended(trace: &str, options: ReadOptions) -> anyhow::Result<ExtendedTrace> {
+    let name = TraceName::new(trace);
+    let Some(at) = name.options().at.as_ref().filter(|_| is_generated(&name)) else {
+        return Ok(name.load(options)?);
     };
-    let work = Work::read(&reading.join(name), options, HistoryOptions::default())?;
-    let until_us = Reading::time_us(&at, work.recording.begin_us).unwrap_or(u64::MAX);
+    let over_time = Arc::new(name.with_reading(|reading| reading.at = None));
+    let work = Work::read_named(&over_time, options, HistoryOptions::default())?;
+    let until_us = Reading::time_us(at, work.recording.begin_us).unwrap_or(u64::MAX);
     let mut history = Work { until_us, ..work }.into_history();
     trace.clone_into(&mut history.source);
-    Ok(traces::moment(history, &at)?)
+    Ok(traces::internal::extended_moment(history, at)?)
 }
 
 impl Work {
     /// Takes a recording as it is, or as what a synthetic trace is drawn from.
     #[must_use]
     pub fn new(recording: History, synthetic: Option<Spec>) -> Self {
+        let name = TraceName::new(&recording.source);
+        Self::named(Arc::new(name), recording, synthetic)
+    }
+
+    /// Does the same for a recording whose name is parsed.
+    pub(crate) fn named(name: Arc<TraceName>, recording: History, synthetic: Option<Spec>) -> Self {
         Self {
             recording,
+            name,
             synthetic,
             spool: None,
             steady: None,
@@ -109,8 +126,17 @@ impl Work {
     /// # Errors
     /// If the trace cannot be read, does not say when its tasks came, or has a wrong name.
     pub fn read(trace: &str, options: ReadOptions, of: HistoryOptions) -> anyhow::Result<Self> {
+        Self::read_named(&Arc::new(TraceName::new(trace)), options, of)
+    }
+
+    /// Does the same for a name that is parsed.
+    pub(crate) fn read_named(
+        trace: &Arc<TraceName>,
+        options: ReadOptions,
+        of: HistoryOptions,
+    ) -> anyhow::Result<Self> {
         // The length is that of a generated trace, and the other options are for the one that it is drawn from.
-        let (name, mut reading) = Reading::split(trace);
+        let (name, mut reading) = (trace.without_options(), trace.options().clone());
         let length_us = reading.length_us().map_err(anyhow::Error::msg)?;
         reading.length = None;
         if is_generated(trace) {
@@ -123,7 +149,7 @@ impl Work {
                 "--from is for a recorded trace; --warm-up leaves a beginning out"
             );
         }
-        if trace.starts_with(Steady::PREFIX) {
+        if name.starts_with(Steady::PREFIX) {
             let mut steady: Steady = name.parse().map_err(anyhow::Error::msg)?;
             ensure!(
                 reading.catalogue.is_none(),
@@ -131,7 +157,7 @@ impl Work {
             );
             steady.from = reading.join(&steady.from);
             let from = traces::history(&steady.from, options, HistoryOptions::default())
-                .context(trace.to_owned())?;
+                .context(trace.to_string())?;
             ensure!(from.cell.kube.is_none(), NOT_DRAWN_FROM);
             let recording = steady.history(&from, length_us.unwrap_or(of.until_us));
             if recording.lives.is_empty() {
@@ -145,43 +171,49 @@ impl Work {
                 ..Self::new(recording, None)
             });
         }
-        if !trace.starts_with(Spec::PREFIX) {
-            return Self::of_recording(traces::history(trace, options, of)?, of);
+        if !name.starts_with(Spec::PREFIX) {
+            return Self::of_recording(trace, trace.history(options, of)?, of);
         }
         let mut spec: Spec = name.parse()?;
         spec.from = reading.join(&spec.from);
         let whole = HistoryOptions { until_us: u64::MAX, ..of };
-        let recording = traces::history(&spec.from, options, whole).context(trace.to_owned())?;
+        let from = Arc::new(TraceName::new(&spec.from));
+        let recording = from.history(options, whole).context(trace.to_string())?;
         ensure!(recording.cell.kube.is_none(), NOT_DRAWN_FROM);
         if recording.end_us <= recording.begin_us {
             bail!("{trace}: nothing happens in {}, from which it is drawn", spec.from);
         }
         let until_us = length_us.map_or(of.until_us, |us| recording.begin_us.saturating_add(us));
-        Ok(Self { until_us, ..Self::new(recording, Some(spec)) })
+        Ok(Self { until_us, ..Self::named(from, recording, Some(spec)) })
     }
 
     /// Takes a recording, or the synthetic trace that the recording names.
-    fn of_recording(mut recording: History, of: HistoryOptions) -> anyhow::Result<Self> {
+    fn of_recording(
+        name: &Arc<TraceName>,
+        mut recording: History,
+        of: HistoryOptions,
+    ) -> anyhow::Result<Self> {
         let spec = recording.generator.take().map(|name| name.parse()).transpose()?;
         let until_us = if spec.is_some() { of.until_us } else { u64::MAX };
-        Ok(Self { until_us, ..Self::new(recording, spec) })
+        Ok(Self { until_us, ..Self::named(Arc::clone(name), recording, spec) })
     }
 
     /// Does the same as [`Work::read`], but leaves a long trace on disk and a catalogue's spare machines
     /// [bare](History::bare_rows). Such work must not be changed or paused.
     pub(crate) fn read_in_stretches(
-        trace: &str,
+        trace: &Arc<TraceName>,
         options: ReadOptions,
         of: HistoryOptions,
     ) -> anyhow::Result<Self> {
-        match traces::spool(trace, options, of)? {
-            Some((spool, first)) => {
-                Ok(Self { spool: Some(Arc::new(spool)), ..Self::new(first, None) })
+        match trace.spool(options, of)? {
+            Some((spool, first)) => Ok(Self {
+                spool: Some(Arc::new(spool)),
+                ..Self::named(Arc::clone(trace), first, None)
+            }),
+            None if is_generated(trace) || trace.options().catalogue.is_none() => {
+                Self::read_named(trace, options, of)
             }
-            None if is_generated(trace) || Reading::split(trace).1.catalogue.is_none() => {
-                Self::read(trace, options, of)
-            }
-            None => Self::of_recording(traces::internal::bare_history(trace, options, of)?, of),
+            None => Self::of_recording(trace, trace.bare_history(options, of)?, of),
         }
     }
 
@@ -195,7 +227,7 @@ impl Work {
             "the jobs of a generated trace have no kinds; --load and resamples keep them"
         );
         let history = &mut self.recording;
-        let ends_later = history.has_steps() && Reading::split(&history.source).1.length.is_none();
+        let ends_later = history.has_steps() && self.name.options().length.is_none();
         self.warnings.extend(speeds.apply_to(history)?);
         if ends_later {
             let ends_us = history.unhindered_us().into_iter().map(|it| it.1);
@@ -251,7 +283,7 @@ impl Work {
             "{source}: its work is in steps, and the recorded schedule needs run times"
         );
         ensure!(
-            self.recording.has_recorded_schedule() || !traces::traits(source).is_job_log,
+            self.recording.has_recorded_schedule() || !self.name.traits().is_job_log,
             "{source}: the recorded schedule is unknown: that takes the submission and the start of the jobs, and no --from"
         );
         Ok(())

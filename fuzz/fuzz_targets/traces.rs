@@ -51,7 +51,7 @@ fn check_side_tables(folder: &str, source: &str, read: ReadOptions) {
     let history = traces::history(source, read, HistoryOptions::default());
     let mut history = history.expect("the jobs are sound");
     let path = format!("{folder}/table");
-    let options = SeriesOptions { table: traces::internal::table_options(source, read), start: None };
+    let options = SeriesOptions { table: traces::internal::TraceName::new(source).table_options(read), start: None };
     check(read_carbon(&path, None, &history, &options));
     check(read_spot_supply(&path, &history, &options));
     check(traces::speeds::read_with(&path, &mut Default::default(), &options.table));

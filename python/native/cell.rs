@@ -8,6 +8,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use traces::{ReadOptions, Trace};
 use user_files::Protection;
+use warnings::Spelling;
 
 use crate::options::wrong;
 
@@ -17,6 +18,9 @@ const GIB: f64 = (1_u64 << 30) as f64;
 #[pyclass(frozen, module = "fauxmaster._native")]
 pub(crate) struct Cell {
     pub(crate) trace: Arc<Trace>,
+    /// Anomalies found in the trace, one line per kind; empty for a bundled trace.
+    #[pyo3(get)]
+    notes: Vec<String>,
     /// The files from which the cell was read.
     inputs: Vec<PathBuf>,
 }
@@ -24,9 +28,10 @@ pub(crate) struct Cell {
 impl Cell {
     pub(crate) fn load(py: Python<'_>, source: &str, lenient: bool) -> PyResult<Self> {
         let protection = Protection::begin();
-        let trace =
-            py.detach(|| fauxmaster::work::load(source, ReadOptions { lenient })).map_err(wrong)?;
-        Ok(Self { trace: Arc::new(trace), inputs: protection.paths() })
+        let load = || fauxmaster::work::load_extended(source, ReadOptions { lenient });
+        let extended = py.detach(load).map_err(wrong)?;
+        let notes = fauxmaster::notes::spelled(&extended, Spelling::Python);
+        Ok(Self { trace: Arc::new(extended.trace), notes, inputs: protection.paths() })
     }
 
     /// Begins a call that has this cell among its inputs.
@@ -44,12 +49,6 @@ impl Cell {
     #[getter]
     fn source(&self) -> &str {
         &self.trace.source
-    }
-
-    /// Anomalies found in the trace, one line per kind; empty for a bundled trace.
-    #[getter]
-    fn notes(&self) -> Vec<String> {
-        fauxmaster::notes::notes(&self.trace, &[], fauxmaster::Start::Empty)
     }
 
     /// Numbers of machines, jobs, tasks and running tasks.

@@ -59,3 +59,20 @@ def test_options_are_named_by_their_keywords():
 def test_one_message_has_both_a_keyword_and_the_same_word_of_the_user():
     message = error_of(fm.replay, "jobs.csv", cluster=CLUSTER, until="a --until b")
     assert "'a --until b' for 'until'" in message
+
+
+def test_the_notes_of_a_replay_name_options_by_their_keywords(capsys):
+    Path("a --columns b.csv").write_text("id,submit,duration,cpu,steps\na,0,60,1,5\n")
+    # The second replay takes its notes from the trace cache.
+    for _ in range(2):
+        fm.replay("a --columns b.csv", cluster=CLUSTER)
+        notes = capsys.readouterr().err
+        assert 'a --columns b.csv: its run times are the work; columns="steps=COLUMN" takes' in notes
+
+
+def test_the_notes_of_a_cell_name_options_by_their_keywords():
+    with pytest.warns(UserWarning) as caught:
+        fm.load("jobs.csv", cluster="1:cpu=4,gpu=1", at="10s")
+    notes = str(caught[0].message)
+    assert 'add columns="gpu=COLUMN"' in notes and "\nat: the tasks that run" in notes
+    assert "--" not in notes

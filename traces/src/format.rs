@@ -5,10 +5,11 @@ use std::path::Path;
 
 use cell::{Cell, Machine};
 use serde::{Deserialize, Serialize};
-use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::history::{History, HistoryOptions, Outside};
-use traces_model::topic::Topic;
+
 use traces_tables::input::{InputFile, InputHash};
 use traces_tables::rows::plain;
 
@@ -60,7 +61,7 @@ impl<'a> Reader<'a> {
     /// Reads a file, and hashes it.
     pub(crate) fn read(&mut self, path: &Path) -> Result<InputFile, TraceError> {
         let file = self.read_table(path)?;
-        file.choice().into_iter().for_each(|it| self.examiner.tell(Topic::Sheet, &file.label, it));
+        file.choice().into_iter().for_each(|note| self.examiner.tell(&file.label, note));
         Ok(file)
     }
 

@@ -42,6 +42,7 @@ mod layer_tests;
 mod load;
 mod machines;
 pub mod manifests;
+mod name;
 mod openb;
 mod other_traces;
 mod over_time;
@@ -144,14 +145,15 @@ pub mod internal {
     pub use crate::formats::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::google_2019::settings::ExportSettings;
     pub use crate::jobs::extra_columns::keep_extra_columns;
-    pub use crate::over_time::bare_history;
+    pub use crate::load::extended_moment;
+    pub use crate::name::TraceName;
     pub use crate::recognise::looks_like_trace;
     pub use crate::remarks::{Remarks, own_findings};
     pub use crate::series::SeriesOptions;
     pub use crate::series::carbon::read_carbon;
     pub use crate::series::spot::read_spot_supply;
-    pub use crate::source::table_options;
     pub use crate::streamed::{Followed, follow_until};
+    pub use crate::trace::ExtendedTrace;
     pub use crate::usage::size_with_usage;
     pub use crate::usage::table::read_usage;
     pub use traces_kube::offered::kept::{Kept, is_control_plane};
@@ -160,9 +162,9 @@ pub mod internal {
     pub use traces_kube::recording::lines::{LineType, RECORDING_VERSION};
     pub use traces_kube::recording::pools::{has_spot_nodes, rent_from_pools};
     pub use traces_model::events::RunEnd;
+    pub use traces_model::extended_doctor::{ExtendedDoctor, Notes};
     pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
     pub use traces_model::keys::{JOB_IDS, original_job};
-    pub use traces_model::topic::Topic;
     pub use traces_model::usage::curves::UsageStep;
     pub use traces_tables::input::scope::{
         Substitute, note_input, path as input_path, with_inputs,

@@ -3,18 +3,20 @@
 use std::path::Path;
 
 use cell::{JobId, JobKind};
-use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
+use traces_model::extended_doctor::ExtendedDoctor;
 use traces_model::history::{History, HistoryOptions};
-use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, InputHash};
+use warnings::Note;
 
 use crate::cache::{Cache, ParsedCell};
 use crate::format::Reader;
 use crate::over_time::{ONLY_TABLES, check_within, hours, whole_history};
 use crate::recognise::{resolve, tell_format};
 use crate::source::{Derivation, Source};
-use crate::trace::{Trace, Workload, finish};
+use crate::trace::{ExtendedTrace, Trace, Workload, finish};
 use crate::{cell_folder, formats, manifests, part, reading, scaled};
 
 const ONLY_REPLAYED: &str =
@@ -26,14 +28,19 @@ const ONLY_REPLAYED: &str =
 /// If the source names no format, a file cannot be read, a row or an entry is wrong (in strict
 /// reading only), or the trace has no machine or no job. The message is one line.
 pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
-    load_source(Source::new(source), options)
+    Ok(load_source(Source::new(source), options)?.trace)
 }
 
-fn load_source(source: Source, options: ReadOptions) -> Result<Trace, TraceError> {
+pub(crate) fn load_source(
+    source: Source,
+    options: ReadOptions,
+) -> Result<ExtendedTrace, TraceError> {
     let source = resolve(source)?;
-    let mut trace = load_named(&source, options)?;
-    tell_format(&mut trace.doctor, &source);
-    Ok(trace)
+    let extended = load_named(&source, options)?;
+    let mut examiner = Examiner::of(extended.doctor());
+    tell_format(&mut examiner, &source);
+    let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
+    Ok(ExtendedTrace { trace: Trace { doctor, ..extended.trace }, notes })
 }
 
 /// Returns the machines of a history at a time, with the tasks that run then if nobody waits. `at` is a time, or `peak`
@@ -42,6 +49,14 @@ fn load_source(source: Source, options: ReadOptions) -> Result<Trace, TraceError
 /// # Errors
 /// If `at` is no time, or nothing runs then.
 pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
+    extended_moment(history, at).map(|extended| extended.trace)
+}
+
+/// Does the same as [`moment`], and keeps the values of the notes.
+///
+/// # Errors
+/// As [`moment`].
+pub fn extended_moment(history: History, at: &str) -> Result<ExtendedTrace, TraceError> {
     let (source, sha256) = (history.source.clone(), history.sha256.clone());
     let wrong = |problem| TraceError::BadSource { given: source.clone(), problem };
     if history.cell.kube.is_some() {
@@ -63,25 +78,24 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     };
     let time_us = time_us.map_err(wrong)?;
     check_within("--at", time_us, &history).map_err(wrong)?;
-    let mut examiner = Examiner::of(history.doctor.clone());
-    examiner.tell(
-        Topic::Moment,
-        "--at",
-        format!("the tasks that run at {} if nobody waits", hours(time_us)),
-    );
+    let mut examiner = Examiner::of(history.extended_doctor());
+    examiner.tell_of_option("at", Note::Moment { hours: time_us as f64 / 3.6e9 });
     let is_misjudged = |(index, job): (usize, &cell::Job)| {
         let is_service = history.is_service(cell::JobId::from_index(index));
         job.tasks.len() > 1 && !job.tied_to_machines && job.priority.band().is_prod() != is_service
     };
     if history.cell.jobs.iter().enumerate().any(is_misjudged) {
-        let note = "a packing takes the production jobs for its services, whatever `service` and `gang` say";
-        examiner.tell(Topic::Moment, "--at", note.to_owned());
+        examiner.tell_of_option("at", Note::ProductionAsServices);
     }
     let cell = history.moment(time_us);
     if cell.jobs.is_empty() || cell.machines.is_empty() {
         return Err(wrong(format!("nothing runs at {}; try --at peak", hours(time_us))));
     }
-    Ok(Trace { source, cell, workload: Workload::All, doctor: examiner.finish(), sha256 })
+    let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
+    Ok(ExtendedTrace {
+        trace: Trace { source, cell, workload: Workload::All, doctor, sha256 },
+        notes,
+    })
 }
 
 /// Adds the jobs of a file in the schema of `cell:DIR` to the trace's cell, all of them pending,
@@ -110,10 +124,10 @@ pub fn load_manifest(label: &str, bytes: &[u8], options: ReadOptions) -> Result<
     let mut hash = InputHash::default();
     let file = InputFile::of(label, bytes);
     let cell = manifests::read_file(&file, &mut examiner, &mut hash)?;
-    finish(&file.label, cell, Workload::All, examiner, hash)
+    Ok(finish(&file.label, cell, Workload::All, examiner, hash)?.trace)
 }
 
-fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
+fn load_named(named: &Source, options: ReadOptions) -> Result<ExtendedTrace, TraceError> {
     if named.format == "scaled" && named.path.is_some() {
         return load_scaled(named, options);
     }
@@ -137,7 +151,7 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError>
         return Err(named.error(format!("--columns {part}: only a replay reads that table")));
     }
     if let Some(at) = &named.reading.at {
-        return moment(whole_history(named, options, HistoryOptions::default())?, at);
+        return extended_moment(whole_history(named, options, HistoryOptions::default())?, at);
     }
     let Some(snapshot) = format.snapshot else {
         return Err(named.error(
@@ -148,14 +162,16 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError>
     let parse = || {
         let mut reader = Reader::new(named, options, HistoryOptions::default());
         let (cell, workload) = snapshot(&mut reader)?;
-        finish(&named.given, cell, workload, reader.examiner, reader.hash).map(ParsedCell)
+        let ExtendedTrace { trace, notes } =
+            finish(&named.given, cell, workload, reader.examiner, reader.hash)?;
+        Ok(ParsedCell { trace, notes })
     };
-    let ParsedCell(trace) = Cache::of(named, options)?.get_or_fill("cell", parse)?;
-    Ok(Trace { source: named.given.clone(), ..trace })
+    let ParsedCell { trace, notes } = Cache::of(named, options)?.get_or_fill("cell", parse)?;
+    Ok(ExtendedTrace { trace: Trace { source: named.given.clone(), ..trace }, notes })
 }
 
 /// Reads a scaled trace.
-fn load_scaled(source: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
+fn load_scaled(source: &Source, options: ReadOptions) -> Result<ExtendedTrace, TraceError> {
     let Derivation { arguments: copies, of } = source
         .derivation
         .as_ref()
@@ -163,11 +179,12 @@ fn load_scaled(source: &Source, options: ReadOptions) -> Result<Trace, TraceErro
     let copies = copies.parse().ok().filter(|copies| (1..=scaled::COPIES_MAX).contains(copies));
     let copies =
         copies.ok_or_else(|| source.error(format!("N is not in 1..={}", scaled::COPIES_MAX)))?;
-    let trace = load_source((**of).clone(), options)?;
+    let ExtendedTrace { trace, notes } = load_source((**of).clone(), options)?;
     if trace.cell.kube.is_some() {
         return Err(source.error("a Kubernetes cluster cannot be copied"));
     }
-    Ok(Trace { source: source.given.clone(), ..scaled::scale(trace, copies) })
+    let trace = Trace { source: source.given.clone(), ..scaled::scale(trace, copies) };
+    Ok(ExtendedTrace { trace, notes })
 }
 
 /// Reads a part of a trace.
@@ -175,13 +192,14 @@ fn load_part(
     source: &Source,
     part: part::Wish<'_>,
     options: ReadOptions,
-) -> Result<Trace, TraceError> {
-    let trace = load_source(part.of.clone(), options)?;
+) -> Result<ExtendedTrace, TraceError> {
+    let ExtendedTrace { trace, notes } = load_source(part.of.clone(), options)?;
     part.check(source, &trace.cell.machines)?;
     if trace.cell.kube.is_some() || trace.cell.jobs.iter().any(|job| job.kind == JobKind::AllocSet)
     {
         let problem = "a Kubernetes cluster or a cell with alloc sets cannot be divided";
         return Err(source.error(problem));
     }
-    Ok(Trace { source: source.given.clone(), ..part::draw(trace, part.machine_count, part.seed) })
+    let drawn = part::draw(trace, part.machine_count, part.seed);
+    Ok(ExtendedTrace { trace: Trace { source: source.given.clone(), ..drawn }, notes })
 }

@@ -42,31 +42,13 @@ pub fn pooled_history(
     read_history(Source::new(source), options, of, MachineForm::Pooled)
 }
 
-/// Does the same as [`crate::history()`], but leaves a catalogue's spare machines bare unless the workload needs their attributes.
-///
-/// The caller has to read attributes through [`History::machine_model`], or to call [`History::complete_machines`] first.
-///
-/// # Errors
-/// As [`crate::history()`].
-pub fn bare_history(
-    source: &str,
-    options: ReadOptions,
-    of: HistoryOptions,
-) -> Result<History, TraceError> {
-    let mut history = read_history(Source::new(source), options, of, MachineForm::Bare)?;
-    if history.needs_attributes() {
-        history.complete_machines();
-    }
-    Ok(history)
-}
-
 /// Returns whether an error says that a table of jobs has no machines, and that `--cluster infer` would give it some.
 #[must_use]
 pub fn can_infer_machines(error: &TraceError) -> bool {
     matches!(error, TraceError::BadSource { problem, .. } if problem.contains(machines::PROPOSAL))
 }
 
-fn read_history(
+pub(crate) fn read_history(
     source: Source,
     options: ReadOptions,
     of: HistoryOptions,
@@ -100,7 +82,12 @@ fn read_history(
     if formats::of(&source).is_ok_and(builds_machines) {
         history = read_window(source, options, of, form)?;
     } else {
-        history = read_window(source.without_catalogue(), options, of, MachineForm::Complete)?;
+        history = read_window(
+            source.with_reading(|reading| reading.catalogue = None),
+            options,
+            of,
+            MachineForm::Complete,
+        )?;
         let applied = if history.cell.kube.is_some() {
             price_nodes(&catalogue.types, &mut history)
         } else {
@@ -152,7 +139,7 @@ fn read_window(
         (history.decisions, history.log.starts) = Default::default();
     }
     length_us.into_iter().for_each(|us| history.end_at(from_us.saturating_add(us)));
-    tell_format(&mut history.doctor, &named);
+    history.examine(|examiner| tell_format(examiner, &named));
     Ok(history)
 }
 
@@ -179,7 +166,7 @@ pub(crate) fn whole_history(
         slurm_conf::tell_unused_nodes(&mut reader);
         // The workload of `--events` brings the settings that it was written with.
         history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
-        history.doctor = reader.examiner.finish();
+        history.set_doctor(reader.examiner.finish());
         history.sha256 = reader.hash.finish();
         Ok(ParsedHistory {
             extra_columns: std::mem::take(&mut history.log.extra_columns),

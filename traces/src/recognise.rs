@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use traces_model::doctor::{Doctor, Examiner, ReadOptions};
+use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
-use traces_model::topic::Topic;
+use traces_model::examiner::Examiner;
 use traces_tables::input::{self, InputFile, listed};
 use traces_tables::mapped::{Opening, is_known};
 use traces_tables::records::Records;
 use traces_tables::rows::Layout;
+use warnings::Note;
 
 use crate::cache::Cache;
 use crate::format::{Format, Probe};
@@ -18,6 +19,9 @@ use crate::jobs::read::table_files;
 use crate::part::Wish;
 use crate::reading::{escape, option_starts};
 use crate::source::Source;
+
+/// The workloads that the crate `replay` draws from another trace, whose name follows `from=`.
+const DRAWN_FORMATS: [&str; 2] = ["synthetic", "steady"];
 
 /// Returns a source with its format named. A path without one is recognised by its content.
 ///
@@ -103,14 +107,22 @@ fn existing_paths(text: &str) -> Option<Vec<PathBuf>> {
     paths.iter().all(|path| path.exists()).then_some(paths)
 }
 
-/// Takes what looks like options for a part of the path, as in `week --at work.csv`, if only then the path exists.
-/// If no path exists, an option whose value is no time stays in the path, so that the error names the whole file.
-fn with_whole_path(source: Source) -> Source {
-    let exists = |source: &Source| match (&source.path, names_format(source)) {
+/// Whether the files that a source names exist.
+fn exists(source: &Source) -> bool {
+    let is_drawn = DRAWN_FORMATS.contains(&&*source.format);
+    if let Some((_, from)) = source.given.split_once("from=").filter(|_| is_drawn) {
+        return exists(&Source::new(from));
+    }
+    match (&source.path, names_format(source)) {
         (None, true) => true,
         (Some(path), true) => existing_paths(path).is_some(),
         (_, false) => existing_paths(&source.name).is_some(),
-    };
+    }
+}
+
+/// Takes what looks like options for a part of the path, as in `week --at work.csv`, if only then the path exists.
+/// If no path exists, an option whose value is no time stays in the path, so that the error names the whole file.
+pub(crate) fn with_whole_path(source: Source) -> Source {
     let given = &source.given;
     let ends = option_starts(given);
     if ends.is_empty() || exists(&source) {
@@ -140,15 +152,13 @@ pub fn looks_like_trace(path: &Path) -> bool {
 }
 
 /// Says which format a trace was read as, if that was recognised by its content or decides what columns mean.
-pub(crate) fn tell_format(doctor: &mut Doctor, source: &Source) {
+pub(crate) fn tell_format(examiner: &mut Examiner, source: &Source) {
     if let (Ok(format), Some(path)) = (formats::of(source), &source.path)
         && (source.is_detected || format.is_job_table)
         // A generated workload has no file that could have been read in another way.
         && format.name != crate::generated::FORMAT.name
     {
-        let mut examiner = Examiner::of(std::mem::take(doctor));
-        examiner.tell_once(Topic::Format, path, format!("read in the format `{}`", format.name));
-        *doctor = examiner.finish();
+        examiner.tell_once(path, Note::Format { format: format.name.to_owned() });
     }
 }
 

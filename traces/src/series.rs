@@ -8,8 +8,8 @@ mod clock;
 pub(crate) mod spot;
 
 use cell::cost::Series;
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_tables::input::{self, InputFile};
@@ -17,6 +17,7 @@ use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{
     Choice, Conflict, Field, Opening, Schema, Table, TableOptions, is_known, with_date_order,
 };
+use warnings::Note;
 
 use crate::job_fields::BESIDE_JOBS;
 use crate::remarks::Remarks;
@@ -55,7 +56,7 @@ struct Sample {
 struct Samples {
     rows: Vec<Sample>,
     /// What to say if the times look like a spreadsheet's day numbers.
-    day_number_advice: Option<String>,
+    day_number_advice: Option<Note>,
 }
 
 /// Reads one named column or all, on a history's clock, and adds what there is to say to `notes`.

@@ -10,9 +10,9 @@ use traces_model::error::TraceError;
 use traces_model::history::{ActEnd, Arrival, History};
 use traces_model::scale::priority_of;
 use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
-use traces_model::topic::Topic;
 use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
 use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
+use warnings::Note;
 
 use crate::format::{Parents, Reader};
 use crate::machines::add_alike;
@@ -67,15 +67,11 @@ pub(crate) fn history(
         machines.iter().any(|machine| cpu <= machine.capacity.cpu && ram <= machine.capacity.ram)
     });
     if let Some(first) = too_large.iter().map(|service| &service.name).min() {
-        let note = format!(
-            "services that fit no machine, left out: {}, such as {}",
-            too_large.len(),
-            first
-        );
+        let note = Note::OversizedServices { service_count: too_large.len(), first: first.clone() };
         if services.is_empty() {
-            return Err(source.error(note));
+            return Err(source.error(note.to_string()));
         }
-        reader.examiner.tell(Topic::ServicesLeftOut, &source.format, note);
+        reader.examiner.tell(&source.format, note);
     }
 
     let mut submissions = Submissions::new(reader.options);

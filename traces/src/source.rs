@@ -21,6 +21,11 @@ pub(crate) struct Source {
     pub(crate) given: String,
     /// The text without the options.
     pub(crate) name: String,
+    /// The length of that text in `given`, where a path may have backslashes.
+    pub(crate) written_length: usize,
+    /// The options in `given`.
+    pub(crate) written_options: Reading,
+    /// The options for the reader of the trace's own tables.
     pub(crate) reading: Reading,
     /// The parts of `--columns` that are about tables beside the trace. `reading` has the others.
     pub(crate) side_columns: Vec<String>,
@@ -47,8 +52,8 @@ impl Source {
     }
 
     fn at_depth(given: &str, depth: usize) -> Self {
-        let (name, mut reading) = Reading::split(given);
-        let name = unescape(name);
+        let (written_name, written_options) = Reading::split(given);
+        let (name, mut reading) = (unescape(written_name), written_options.clone());
         let (format, path) =
             name.split_once(':').map_or((&*name, None), |(format, path)| (format, Some(path)));
         let is_derived = DERIVED_FORMATS.contains(&format) && path.is_some() && depth < DEPTH_MAX;
@@ -59,6 +64,8 @@ impl Source {
         });
         Self {
             given: given.to_owned(),
+            written_length: written_name.len(),
+            written_options,
             side_columns: reading.take_side_columns(),
             reading,
             format: format.to_owned(),
@@ -69,10 +76,16 @@ impl Source {
         }
     }
 
-    /// Returns the same trace without `--catalogue`.
-    pub(crate) fn without_catalogue(&self) -> Self {
-        let (name, reading) = Reading::split(&self.given);
-        let given = Reading { catalogue: None, ..reading }.join(name);
+    /// Returns the beginning of `given` that has no options.
+    pub(crate) fn written_name(&self) -> &str {
+        &self.given[..self.written_length]
+    }
+
+    /// Returns the same trace with other options.
+    pub(crate) fn with_reading(&self, change: impl FnOnce(&mut Reading)) -> Self {
+        let mut reading = self.written_options.clone();
+        change(&mut reading);
+        let given = reading.join(self.written_name());
         Self { is_detected: self.is_detected, ..Self::new(&given) }
     }
 
@@ -139,12 +152,6 @@ impl Source {
         }
         Ok(Lists { nodes: input::path(nodes), pods: input::path(pods) })
     }
-}
-
-/// Returns how the tables beside a trace are read, by the `--columns` in the trace's name.
-#[must_use]
-pub fn table_options(trace: &str, read: ReadOptions) -> TableOptions {
-    Source::new(trace).table_options(read)
 }
 
 /// Returns whether a source is a bundled trace, or copies or a part of one. The oddities of bundled traces

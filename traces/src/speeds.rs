@@ -7,8 +7,8 @@ use crate::job_fields::BESIDE_JOBS;
 
 pub use traces_model::speeds::{Profile, Row, Shared, Span, WorkUnit, check};
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_tables::input::{self, InputFile};
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::units::Kind;

@@ -3,16 +3,18 @@
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
 
-use traces_model::doctor::{Doctor, Examiner, ReadOptions};
+use traces_model::doctor::{Doctor, ReadOptions};
 use traces_model::error::TraceError;
 use traces_model::events::Event;
+use traces_model::examiner::Examiner;
+use traces_model::extended_doctor::ExtendedDoctor;
 use traces_model::history::{History, HistoryOptions};
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
-use traces_model::topic::Topic;
 use traces_tables::input::{InputHash, unreadable};
+use warnings::Note;
 
-use crate::cache::{Cache, Files, ParsedDoctor};
+use crate::cache::{Cache, Files};
 use crate::format::Reader;
 use crate::formats;
 use crate::google_2011::stored::{self, EventWriter};
@@ -26,7 +28,7 @@ pub struct Followed {
     /// How the jobs are related.
     pub kinship: Kinship,
     /// Report on what is odd about the trace.
-    pub doctor: Doctor,
+    pub doctor: ExtendedDoctor,
     /// Whether there are later events.
     pub is_cut: bool,
 }
@@ -45,7 +47,7 @@ pub fn follow(
     let tables = events_of(&Source::new(source), &mut examiner)?;
     let mut hash = InputHash::default();
     google_2011::follow(&tables, &mut examiner, &mut hash, &mut |event, _| Ok(each(&event)))?;
-    Ok(examiner.finish())
+    Ok(examiner.finish().doctor)
 }
 
 /// Like [`follow`], and reads how the jobs are related, for the time up to `until_us`. In a trace
@@ -59,7 +61,7 @@ pub fn follow_with_kinship(
     until_us: TimeUs,
     each: &mut dyn FnMut(&Event),
 ) -> Result<(Kinship, Doctor), TraceError> {
-    follow_until(source, options, until_us, each).map(|it| (it.kinship, it.doctor))
+    follow_until(source, options, until_us, each).map(|it| (it.kinship, it.doctor.doctor))
 }
 
 /// Passes the events up to a time to `each`.
@@ -74,7 +76,7 @@ pub fn follow_until(
 ) -> Result<Followed, TraceError> {
     let source = &Source::new(source);
     let (cache, variant) = (Cache::of(source, options)?, format!("events {until_us}"));
-    let followed = |(kinship, ParsedDoctor(doctor), is_cut)| Followed { kinship, doctor, is_cut };
+    let followed = |(kinship, doctor, is_cut)| Followed { kinship, doctor, is_cut };
     if let Some((value, files)) = cache.get_with_files(&variant) {
         let repeated = stored::repeat(files.open(0), each);
         repeated.map_err(|error| unreadable(&std::env::temp_dir(), &error))?;
@@ -104,7 +106,7 @@ pub fn follow_until(
         if let Some(writer) = writer {
             failure = writer.finish().and_then(|file| files.push(file)).err().map(|it| it.kind());
         }
-        Ok(((kinship, ParsedDoctor(examiner.finish()), is_cut), files))
+        Ok(((kinship, examiner.finish(), is_cut), files))
     };
     let (value, _) =
         cache.fill_with_files(parse, |_, files| (files.count() > 0).then(|| variant.clone()))?;
@@ -124,14 +126,22 @@ pub fn spool(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<Option<(Spool, History)>, TraceError> {
-    let named = Source::new(source);
+    spool_source(&Source::new(source), options, of)
+}
+
+/// Does the work of [`spool`] for a name that is parsed.
+pub(crate) fn spool_source(
+    named: &Source,
+    options: ReadOptions,
+    of: HistoryOptions,
+) -> Result<Option<(Spool, History)>, TraceError> {
     if named.format != "google-2011"
-        || !source_has_rows(&named)
-        || traits_of(&named).has_workload_file
+        || !source_has_rows(named)
+        || traits_of(named).has_workload_file
     {
         return Ok(None);
     }
-    spool_tables(&named, options, of)
+    spool_tables(named, options, of)
 }
 
 fn spool_tables(
@@ -146,16 +156,15 @@ fn spool_tables(
         // Once more, so that the cache sees which parts there are.
         let tables = Tables::of(source, &mut reader.examiner)?;
         let (spooled, files) = Spooled::read(&tables, &mut reader, last_us)?;
-        let said = "it lasts more than a day, so it is replayed in stretches";
-        reader.examiner.tell(Topic::Stretches, &source.name, said.to_owned());
-        Ok(((spooled, ParsedDoctor(reader.examiner.finish()), reader.hash.finish()), files))
+        reader.examiner.tell(&source.name, Note::Stretches);
+        Ok(((spooled, reader.examiner.finish(), reader.hash.finish()), files))
     };
     let (cache, variant) = (Cache::of(source, options)?, format!("spool {of:?}"));
     let cached = cache.get_with_files(&variant);
-    let ((spooled, ParsedDoctor(doctor), sha256), files) =
+    let ((spooled, doctor, sha256), files) =
         cached.map_or_else(|| cache.fill_with_files(parse, |_, _| Some(variant)), Ok)?;
     let (spool, mut first) = Spool::new(spooled, files, &source.given)?;
-    first.doctor = doctor;
+    first.set_doctor(doctor);
     first.sha256 = sha256;
     Ok(Some((spool, first)))
 }

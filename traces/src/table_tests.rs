@@ -143,8 +143,10 @@ impl Sample {
         };
         source.extend(columns.iter().flat_map(|choice| [" --columns ", choice]));
         let mut history = crate::history(&source, read, HistoryOptions::default())?;
-        let options =
-            SeriesOptions { table: crate::source::table_options(&source, read), start: None };
+        let options = SeriesOptions {
+            table: crate::source::Source::new(&source).table_options(read),
+            start: None,
+        };
         let (own, remarks) = match self.prefix {
             "carbon." => read_carbon(&path, None, &history, &options)
                 .map(|(series, remarks)| (format!("{series:?}"), Some(remarks)))?,

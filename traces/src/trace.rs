@@ -2,8 +2,10 @@
 
 use cell::{Cell, JobKind};
 use serde::{Deserialize, Serialize};
-use traces_model::doctor::{Doctor, Examiner};
+use traces_model::doctor::Doctor;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
+use traces_model::extended_doctor::{ExtendedDoctor, Notes};
 use traces_tables::input::InputHash;
 
 /// Tasks that a packing from scratch places unless told otherwise.
@@ -32,6 +34,24 @@ pub struct Trace {
     pub sha256: String,
 }
 
+/// A trace with the notes behind its doctor's findings.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ExtendedTrace {
+    /// The trace.
+    pub trace: Trace,
+    /// The notes.
+    pub notes: Notes,
+}
+
+impl ExtendedTrace {
+    /// Returns the report on the trace with the values of its notes.
+    #[must_use]
+    pub fn doctor(&self) -> ExtendedDoctor {
+        ExtendedDoctor::new(self.trace.doctor.clone(), self.notes.clone())
+    }
+}
+
 /// Makes a trace of a cell, which needs a machine and a job.
 pub(crate) fn finish(
     source: &str,
@@ -39,8 +59,8 @@ pub(crate) fn finish(
     workload: Workload,
     examiner: Examiner,
     hash: InputHash,
-) -> Result<Trace, TraceError> {
-    let doctor = examiner.finish();
+) -> Result<ExtendedTrace, TraceError> {
+    let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
     let empty = |what| {
         let given = source.to_owned();
         if doctor.unread_files.is_empty() {
@@ -58,5 +78,6 @@ pub(crate) fn finish(
     if !cell.jobs.iter().any(|job| job.kind == JobKind::Job) {
         return empty(job);
     }
-    Ok(Trace { source: source.to_owned(), cell, workload, doctor, sha256: hash.finish() })
+    let trace = Trace { source: source.to_owned(), cell, workload, doctor, sha256: hash.finish() };
+    Ok(ExtendedTrace { trace, notes })
 }

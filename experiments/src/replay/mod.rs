@@ -139,7 +139,7 @@ impl ReplayPlan {
     fn recorded(&self, work: &Work) -> anyhow::Result<Option<Replayed>> {
         let has_starts = self.design.follows_workload && !work.recording.log.starts.is_empty();
         let is_named = self.design.policies.iter().any(|it| it == Scenario::RECORDED);
-        if !(has_starts || is_named || traces::traits(&self.run.trace).has_decisions) {
+        if !(has_starts || is_named || self.run.trace_name().traits().has_decisions) {
             return Ok(None);
         }
         let Options { policy, accounting, never_ran, warm_up_us, sample_every_us, .. } =

@@ -15,13 +15,11 @@ const SENTENCES: &[&[&str]] = &[
     &["recorded", "warnings", ITEM],
     &["trace", "doctor", ITEM, "note"],
     // The fields of a warning that may hold a part of its sentence.
-    &["warning_codes", ITEM, "advice"],
     &["warning_codes", ITEM, "cause"],
     &["warning_codes", ITEM, "description"],
     &["warning_codes", ITEM, "difference"],
-    &["warning_codes", ITEM, "doubt"],
     &["warning_codes", ITEM, "error"],
-    &["warning_codes", ITEM, "first"],
+    &["warning_codes", ITEM, "first_refusal"],
     &["warning_codes", ITEM, "periods"],
 ];
 
@@ -90,7 +88,7 @@ mod tests {
             "rows": [{ "warnings": ["a"] }],
             "recorded": { "warnings": ["a"] },
             "trace": { "doctor": [{ "kind": "a", "note": "a" }] },
-            "warning_codes": [{ "code": "stopped", "cause": "a" }],
+            "warning_codes": [{ "code": "stopped", "cause": "a", "first": "job/0" }],
         });
         let mut repeated = stored.clone();
         *repeated.pointer_mut(pointer).unwrap() = value;
@@ -124,5 +122,6 @@ mod tests {
         assert!(!allows("/conclusions/0/evidence", json!(["a"])));
         assert!(!allows("/trace/doctor/0/kind", json!("b")));
         assert!(!allows("/warning_codes/0/code", json!("overload")));
+        assert!(!allows("/warning_codes/0/first", json!("job/1")));
     }
 }

@@ -1,6 +1,7 @@
 //! `fauxmaster describe`: the figures of a trace over time, to hold two traces side by side.
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use anyhow::Context;
 use clap::Args;
@@ -11,8 +12,9 @@ use replay::describe::{
 use scheduler::Policy;
 use serde::Serialize;
 use terminal::{grouped, table};
+use traces::ReadOptions;
 use traces::history::HistoryOptions;
-use traces::{Doctor, ReadOptions};
+use traces::internal::{ExtendedDoctor, Followed, TraceName, follow_until};
 
 use super::NAME;
 use crate::cli::{complain, json, say};
@@ -94,37 +96,41 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let until_us = args.until.map_or(u64::MAX, TimeArg::micros);
     let trace = &*args.reading.trace(args.named.as_ref().unwrap_or(&args.trace))?;
     let mut recording = trace.to_owned();
+    let name = Arc::new(TraceName::new(trace));
     let mut gpus = Vec::new();
-    let (description, doctor) =
-        match traces::has_rows(trace) && !traces::traits(trace).has_workload_file {
-            true => {
-                let mut observed = Observed::default();
-                let (kinship, doctor) =
-                    traces::follow_with_kinship(trace, options, until_us, &mut |event| {
-                        observed.apply(event);
-                    })?;
-                (observed.describe(&kinship), doctor)
-            }
-            false => {
-                let of = HistoryOptions { until_us, ..HistoryOptions::default() };
-                let work = Work::read(trace, options, of).or_else(|error| {
-                    match error.downcast_ref().is_some_and(traces::can_infer_machines) {
-                        true => Work::read(&format!("{trace} --cluster infer"), options, of),
-                        false => Err(error),
-                    }
+    let (description, doctor) = match name.has_rows() && !name.traits().has_workload_file {
+        true => {
+            let mut observed = Observed::default();
+            let Followed { kinship, doctor, .. } =
+                follow_until(trace, options, until_us, &mut |event| {
+                    observed.apply(event);
                 })?;
-                anyhow::ensure!(
-                    !work.lacks_speeds(),
-                    "{trace}: its work is in steps, and a description needs run times"
-                );
-                let any = Policy::by_name("best-fit")?;
-                let description = describe(work.stretches(false, None).as_mut(), any)?;
-                gpus = count_gpus(&work.recording.cell);
-                recording = work.recording.source;
-                (description, work.recording.doctor)
-            }
-        };
-    let doctor = if traces::is_bundled(&recording) { Doctor::default() } else { doctor };
+            (observed.describe(&kinship), doctor)
+        }
+        false => {
+            let of = HistoryOptions { until_us, ..HistoryOptions::default() };
+            let work = Work::read_named(&name, options, of).or_else(|error| {
+                match error.downcast_ref().is_some_and(traces::can_infer_machines) {
+                    true => {
+                        let inferring =
+                            name.with_reading(|reading| reading.cluster.push("infer".to_owned()));
+                        Work::read_named(&Arc::new(inferring), options, of)
+                    }
+                    false => Err(error),
+                }
+            })?;
+            anyhow::ensure!(
+                !work.lacks_speeds(),
+                "{trace}: its work is in steps, and a description needs run times"
+            );
+            let any = Policy::by_name("best-fit")?;
+            let description = describe(work.stretches(false, None).as_mut(), any)?;
+            gpus = count_gpus(&work.recording.cell);
+            recording.clone_from(&work.recording.source);
+            (description, work.recording.extended_doctor())
+        }
+    };
+    let doctor = if traces::is_bundled(&recording) { ExtendedDoctor::default() } else { doctor };
     let notes = doctor.lines(|_| true);
     for note in notes.iter().filter(|_| !args.quiet) {
         complain(NAME, &anyhow::Error::msg(note.clone()));
@@ -139,7 +145,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             limit_unit,
             tasks_by_gpus: &gpus,
             notes: &notes,
-            note_codes: doctor.findings.iter().map(NoteCode::of).collect(),
+            note_codes: NoteCode::all_of(&doctor),
         })?,
         false => in_tables(trace, &description, &limits(&description, limit_unit, &gpus)),
     };

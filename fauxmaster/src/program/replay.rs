@@ -235,8 +235,11 @@ fn opening_notes(args: &Arguments, run: &Run, history: &History) -> Vec<String> 
         lines = args.detail.detail(args.json).notes(&traces::internal::own_findings(history));
     }
     if let Some(usage) = history.usage.as_ref().filter(|usage| !usage.has_curves()) {
-        let table =
-            if traces::is_google_2011(&run.trace) { "the table `task_usage`" } else { "the trace" };
+        let table = if run.trace_name().traits().is_google_2011 {
+            "the table `task_usage`"
+        } else {
+            "the trace"
+        };
         lines.push(format!("{table} says what {} tasks use", grouped(usage.task_count())));
     }
     lines
@@ -255,7 +258,7 @@ fn in_full(
         report,
         warning_codes: &replayed.warnings,
         notes: doctor.lines(|_| true),
-        note_codes: doctor.findings.iter().map(NoteCode::of).collect(),
+        note_codes: NoteCode::all_of(&doctor),
     };
     let units = args.detail.detail(args.json).units();
     if args.config.recorded && history.log.starts.is_empty() && history.cell.kube.is_none() {
@@ -400,7 +403,7 @@ impl Watch for Onlooker<'_> {
 fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool, units: Units) -> anyhow::Result<String> {
     let (report, mut all) = (noted.report, serde_json::to_value(noted)?);
     let mut samples = report.samples.iter().map(|point| point.sample.clone()).collect();
-    if traces::has_rows(&run.trace) && run.sample_every.micros() == Options::SAMPLE_EVERY_US {
+    if run.trace_name().has_rows() && run.sample_every.micros() == Options::SAMPLE_EVERY_US {
         samples = hourly_samples(run)?;
         all["samples"] = serde_json::to_value(&samples)?;
     }

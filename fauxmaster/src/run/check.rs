@@ -150,7 +150,7 @@ impl Run {
         let plain =
             RunConfig { trace: self.trace.clone(), after_eviction: None, ..RunConfig::default() };
         let differences = self.differences(&plain.unchecked(&[self.policy_name().to_owned()]));
-        let is_log = traces::traits(&self.trace).is_job_log;
+        let is_log = self.trace_name.traits().is_job_log;
         let is_honoured = |name: &str| {
             WITH_RECORDED.contains(&name) || is_log && ["drain", "per-processor"].contains(&name)
         };

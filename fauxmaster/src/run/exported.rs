@@ -4,7 +4,7 @@ use anyhow::{Context, ensure};
 use replay::{Options, Scenario};
 use scheduler::Policy;
 use serde_json::{Map, Value};
-use traces::internal::ExportSettings;
+use traces::internal::{ExportSettings, TraceName};
 
 use super::config::UNSTATED;
 use super::{Run, RunConfig};
@@ -121,8 +121,9 @@ impl RunConfig {
         if self.policy_name() == Scenario::RECORDED {
             return Ok(Self { warm_up: self.warm_up.or(theirs.warm_up), ..self });
         }
+        let trace = TraceName::new(&self.trace);
         if self.preset.is_some() {
-            self.complete_accounting(policies);
+            self.complete_accounting(&trace, policies);
             self.apply_preset();
         }
         let (given, unstated) = (self.to_json(), UNSTATED.to_json());
@@ -132,7 +133,7 @@ impl RunConfig {
             let first = group[0];
             let is_replaced = match first {
                 "policy" if !policies.is_empty() => true,
-                "drain" => !self.may_drain_unasked(),
+                "drain" => !self.may_drain_unasked(&trace),
                 "accounting" => group.iter().any(|it| is_given(it)),
                 "rules" if is_given(first) => self.has_master_rules() != theirs.has_master_rules(),
                 _ => is_given(first) && given.get(first) != theirs.to_json().get(first),

@@ -32,11 +32,13 @@ pub(crate) mod values;
 mod workload;
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use anyhow::Context;
 use replay::Scenario;
 use scheduler::{Accounting, UsageRatio};
 use serde_json::Value;
+use traces::internal::TraceName;
 
 pub use self::check::{WarmUpTooLong, check_recorded};
 use self::choices::CommitName;
@@ -78,27 +80,42 @@ const IN_HEADING: [&str; 21] = [
 
 /// A [`RunConfig`] that is resolved and checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Run(RunConfig);
+pub struct Run {
+    config: RunConfig,
+    /// The parsed form of `config.trace`.
+    trace_name: Arc<TraceName>,
+}
 
 impl Deref for Run {
     type Target = RunConfig;
 
     fn deref(&self) -> &RunConfig {
-        &self.0
+        &self.config
     }
 }
 
 impl Run {
+    /// Returns a run on the same trace with other resolved options.
+    fn with_config(&self, config: RunConfig) -> Self {
+        Self { config, trace_name: Arc::clone(&self.trace_name) }
+    }
+
+    /// Returns the parsed name of the trace.
+    #[must_use]
+    pub fn trace_name(&self) -> &TraceName {
+        &self.trace_name
+    }
+
     /// Returns the same run under another of the policies that it was [resolved for](RunConfig::resolve_for).
     #[must_use]
     pub fn with_policy(&self, name: &str) -> Self {
-        Self(RunConfig { policy: Some(name.to_owned()), ..self.0.clone() })
+        self.with_config(RunConfig { policy: Some(name.to_owned()), ..self.config.clone() })
     }
 
     /// Returns the same run with another seed.
     #[must_use]
     pub fn with_seed(&self, seed: u64) -> Self {
-        Self(RunConfig { seed, ..self.0.clone() })
+        self.with_config(RunConfig { seed, ..self.config.clone() })
     }
 
     /// Whether the trace's own scheduler takes the place of a policy.
@@ -110,13 +127,13 @@ impl Run {
     /// Returns reservation over limit in the bands that have no ratio of their own.
     #[must_use]
     pub fn ratio(&self) -> UsageRatio {
-        self.0.usage_ratio.map_or(UsageRatio::GOOGLE_2011_SAMPLE, |it| it.0)
+        self.config.usage_ratio.map_or(UsageRatio::GOOGLE_2011_SAMPLE, |it| it.0)
     }
 
     /// Returns the name of the accounting.
     #[must_use]
     pub fn accounting_name(&self) -> AccountingName {
-        self.0.accounting.unwrap_or(AccountingName::Limits)
+        self.config.accounting.unwrap_or(AccountingName::Limits)
     }
 
     fn charge(&self) -> Accounting {
@@ -126,7 +143,7 @@ impl Run {
     /// Returns the time at the beginning that counts in no metric.
     #[must_use]
     pub fn warm_up_time(&self) -> TimeArg {
-        self.0.warm_up.unwrap_or(resolve::WARM_UP)
+        self.config.warm_up.unwrap_or(resolve::WARM_UP)
     }
 
     /// Returns all that decides the result beside the trace's files and the program: the key of checkpoints and of
@@ -137,7 +154,7 @@ impl Run {
     pub fn key(&self) -> anyhow::Result<Value> {
         // Only the trace tells whether this is the default, and where it is not, it is refused.
         let commit = self.commit.filter(|&it| it != CommitName::Incremental);
-        let mut key = RunConfig { commit, ..self.0.clone() }.to_json();
+        let mut key = RunConfig { commit, ..self.config.clone() }.to_json();
         let file = kube::config::text_of(self.policy_name()).context("--policy")?;
         key.insert("policy_file".to_owned(), file.into());
         key.extend(self.speeds_sha256()?.map(|it| ("speeds_sha256".to_owned(), it.into())));

@@ -57,8 +57,8 @@ impl Run {
     /// options that this one does not read.
     #[must_use]
     pub fn with_queue(&self, name: &str) -> Self {
-        let mut config = RunConfig { queue: Some(name.to_owned()), ..self.0.clone() };
+        let mut config = RunConfig { queue: Some(name.to_owned()), ..self.config.clone() };
         OWN.iter().filter(|it| !reads(it.1, name)).for_each(|it| it.2(&mut config));
-        Self(config)
+        self.with_config(config)
     }
 }

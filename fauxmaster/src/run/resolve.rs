@@ -1,13 +1,14 @@
 //! The defaults that depend on the trace or on other options.
 
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use replay::steady::Steady;
 use replay::synthetic::Spec;
 use replay::{DecisionTime, Options, Scenario};
 use scheduler::UsageRatio;
-use traces::Reading;
+use traces::internal::TraceName;
 
 use super::choices::{CommitName, PreemptionName, Preset};
 use super::config::POLICY;
@@ -44,7 +45,12 @@ fn constant<T: FromStr<Err = anyhow::Error>>(text: &str) -> T {
 /// Whether a trace is Google's of 2011 or is drawn from it, so that its usage ratios apply.
 #[must_use]
 pub fn is_of_google(whole: &str) -> bool {
-    let trace = Reading::split(whole).0;
+    names_google(&TraceName::new(whole))
+}
+
+/// Does the same for a name that is parsed.
+pub(super) fn names_google(name: &TraceName) -> bool {
+    let trace = name.without_options();
     let from = if trace.starts_with(Steady::PREFIX) {
         trace.parse().ok().map(|steady: Steady| steady.from)
     } else if trace.starts_with(Spec::PREFIX) {
@@ -52,7 +58,7 @@ pub fn is_of_google(whole: &str) -> bool {
     } else {
         None
     };
-    traces::is_google_2011(from.as_deref().unwrap_or(whole))
+    from.map_or_else(|| name.traits().is_google_2011, |from| traces::is_google_2011(&from))
 }
 
 /// Whether a policy takes a job log off its pool.
@@ -87,8 +93,8 @@ impl RunConfig {
     /// # Errors
     /// As [`RunConfig::resolve`].
     pub fn resolve_among(mut self, policies: &[String], queues: &[String]) -> anyhow::Result<Run> {
-        self.name_trace(policies.iter().any(|it| it == Scenario::RECORDED))?;
-        let run = self.unchecked(policies);
+        let trace_name = self.name_trace(policies.iter().any(|it| it == Scenario::RECORDED))?;
+        let run = self.with_defaults(trace_name, policies);
         run.check_read_by(queues)?;
         queues.iter().try_for_each(|name| run.with_queue(name).check(policies))?;
         Ok(run)
@@ -96,36 +102,41 @@ impl RunConfig {
 
     /// Gives the trace's name its format and its options. A table of jobs begins with an empty cell, so by default it has
     /// no warm-up; and it drains, so that a worse policy does not lose its longest waits.
-    pub(crate) fn name_trace(&mut self, is_recorded: bool) -> anyhow::Result<()> {
+    pub(crate) fn name_trace(&mut self, is_recorded: bool) -> anyhow::Result<TraceName> {
         self.trace = std::mem::take(&mut self.reading).trace(&self.trace)?;
-        if is_recorded && traces::traits(&self.trace).has_workload_file {
-            let (name, mut reading) = Reading::split(&self.trace);
-            reading.tables = true;
-            self.trace = reading.join(name);
+        let mut name = TraceName::new(&self.trace);
+        if is_recorded && name.traits().has_workload_file {
+            name = name.with_reading(|reading| reading.tables = true);
+            self.trace = name.to_string();
         }
-        if traces::traits(&self.trace).is_job_table {
+        if name.traits().is_job_table {
             self.warm_up.get_or_insert(TimeArg(Duration::ZERO));
-            self.drain |= self.may_drain_unasked();
+            self.drain |= self.may_drain_unasked(&name);
         }
-        Ok(())
+        Ok(name)
     }
 
-    pub(super) fn may_drain_unasked(&self) -> bool {
-        let has_end = self.until.is_some() || Reading::split(&self.trace).1.length.is_some();
+    pub(super) fn may_drain_unasked(&self, trace: &TraceName) -> bool {
+        let has_end = self.until.is_some() || trace.options().length.is_some();
         !has_end && self.autoscaling().is_none() && self.fewest_machines.is_none()
     }
 
     /// Fills in the other defaults, and gives options that mean the same one form. Alone, this is for options that were
     /// resolved by an earlier release, which may have refused less.
     #[must_use]
-    pub fn unchecked(mut self, policies: &[String]) -> Run {
+    pub fn unchecked(self, policies: &[String]) -> Run {
+        let trace_name = TraceName::new(&self.trace);
+        self.with_defaults(trace_name, policies)
+    }
+
+    fn with_defaults(mut self, trace_name: TraceName, policies: &[String]) -> Run {
         (self.policy, self.recorded) = (policies.first().cloned(), false);
         // A recording begins with the real state of its cluster.
         if self.is_kube_recording() {
             self.warm_up.get_or_insert(TimeArg(Duration::ZERO));
         }
         self.warm_up.get_or_insert(WARM_UP);
-        self.complete_accounting(policies);
+        self.complete_accounting(&trace_name, policies);
         self.apply_preset();
         self = self.with_defaults_of_rules();
         self.usage_ratio.get_or_insert(RatioArg(UsageRatio::GOOGLE_2011_SAMPLE));
@@ -141,12 +152,12 @@ impl RunConfig {
         self.cells.take_if(|count| *count == 1);
         let is_needed = self.needs_processors() || policies.iter().any(|it| chooses_nodes(it));
         self.per_processor = self.is_swf() && (self.per_processor || is_needed);
-        Run(self)
+        Run { config: self, trace_name: Arc::new(trace_name) }
     }
 
-    pub(super) fn complete_accounting(&mut self, policies: &[String]) {
+    pub(super) fn complete_accounting(&mut self, trace: &TraceName, policies: &[String]) {
         let has_real = policies.iter().any(|it| real::is_named(it));
-        let of_trace = match is_of_google(&self.trace) && !has_real {
+        let of_trace = match names_google(trace) && !has_real {
             true => AccountingName::Reclaimed,
             false => AccountingName::Limits,
         };
@@ -173,7 +184,7 @@ impl RunConfig {
             return;
         }
         let given = (self.usage_ratio, self.grace_period);
-        self.complete_accounting(&[]);
+        self.complete_accounting(&TraceName::new(&self.trace), &[]);
         self.apply_preset();
         (self.usage_ratio, self.grace_period) = given;
         if self.takes_band_ratios() && self.usage_ratio.is_none() {

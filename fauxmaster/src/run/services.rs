@@ -87,7 +87,7 @@ impl Run {
             let is_elastic =
                 history.log.profiles.values().any(|profile| profile.task_counts.is_some());
             ensure!(
-                traces::traits(&self.trace).is_job_table
+                self.trace_name.traits().is_job_table
                     && history.dependencies.is_empty()
                     && !is_elastic
                     && self.speeds.is_empty(),

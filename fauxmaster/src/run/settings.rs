@@ -143,7 +143,7 @@ impl Run {
         let mut scenario = Scenario::default();
         scenario.start = self.initial_state();
         scenario.checks_invariants = self.check_invariants;
-        scenario.is_job_table = traces::traits(&self.trace).is_job_table;
+        scenario.is_job_table = self.trace_name.traits().is_job_table;
         scenario.drains = self.drain;
         scenario.decision_time = self.decision_time.map(Into::into).unwrap_or_default();
         scenario.has_master_rules = self.has_master_rules();

@@ -1,5 +1,7 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
+use std::sync::Arc;
+
 use anyhow::Context;
 use replay::internal::{Replayed, draw_priorities};
 use replay::{Options, Watch, what_if};
@@ -8,10 +10,11 @@ use traces::history::{HistoryOptions, What};
 use traces::internal::TableOptions;
 use warnings::Warning;
 
+use super::Run;
 use super::choices::ChildrenName;
 use super::resolve::WARM_UP;
+use super::resolve::names_google;
 use super::values::{FactorArg, TimeArg};
-use super::{Run, is_of_google};
 use crate::args::AccountingName;
 use crate::internal::policy_files;
 use crate::kube::real;
@@ -25,8 +28,13 @@ impl Run {
     pub fn read(&self) -> anyhow::Result<Work> {
         let (options, of) = (ReadOptions { lenient: self.lenient }, self.history_options());
         match self.pools() {
-            true => Ok(Work::new(traces::pooled_history(&self.trace, options, of)?, None)),
-            false => self.add_usage(self.add_speeds(Work::read(&self.trace, options, of)?)?),
+            true => {
+                let history = self.trace_name.pooled_history(options, of)?;
+                Ok(Work::named(Arc::clone(&self.trace_name), history, None))
+            }
+            false => {
+                self.add_usage(self.add_speeds(Work::read_named(&self.trace_name, options, of)?)?)
+            }
         }
     }
 
@@ -47,7 +55,7 @@ impl Run {
             return self.read();
         }
         let options = ReadOptions { lenient: self.lenient };
-        self.add_usage(Work::read_in_stretches(&self.trace, options, self.history_options())?)
+        self.add_usage(Work::read_in_stretches(&self.trace_name, options, self.history_options())?)
     }
 
     /// Returns a text that is the same for runs that [read](Run::read) the same.
@@ -70,14 +78,14 @@ impl Run {
     }
 
     pub(super) fn table_options(&self) -> TableOptions {
-        traces::internal::table_options(&self.trace, ReadOptions { lenient: self.lenient })
+        self.trace_name.table_options(ReadOptions { lenient: self.lenient })
     }
 
     /// Warns of parts of `--columns` for a table that this run lacks. That is no error, because other runs of a study may have it.
     fn warn_of_unused_columns(&self, work: &mut Work) {
         let options = self.table_options();
         for (prefix, option, is_given) in [
-            ("catalogue.", "catalogue", traces::Reading::split(&self.trace).1.catalogue.is_some()),
+            ("catalogue.", "catalogue", self.trace_name.options().catalogue.is_some()),
             ("carbon.", "carbon", self.carbon.is_some()),
             ("spot.", "spot-series", self.spot_series.is_some()),
             ("speeds.", "speeds", !self.speeds.is_empty()),
@@ -215,7 +223,7 @@ impl Run {
             work.warnings.push(Warning::NoFailuresToMultiply);
         }
         if real::is_named(options.policy.name())
-            && is_of_google(&work.recording.source)
+            && names_google(&self.trace_name)
             && self.accounting_name() == AccountingName::Limits
         {
             work.warnings.push(Warning::RealSchedulerChargedLimits);

@@ -400,9 +400,9 @@ fn a_bare_history_can_be_completed() {
         let source =
             format!("{} --catalogue {}", site.trace, site.folder.path().join(catalogue).display());
         let complete = traces::history(&source, Default::default(), Default::default()).unwrap();
-        let mut bare =
-            traces::internal::bare_history(&source, Default::default(), Default::default())
-                .unwrap();
+        let mut bare = traces::internal::TraceName::new(&source)
+            .bare_history(Default::default(), Default::default())
+            .unwrap();
         assert_eq!(bare.machine_models().count(), model_count);
         assert_eq!(bare.absent, complete.absent);
         for (row, machine) in complete.cell.machines.iter().enumerate() {

@@ -1,6 +1,6 @@
 //! The recorded starts of job logs, and the widths of their jobs.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use test_support::outside_trace;
 
 use crate::disciplines::{list, table};
@@ -77,6 +77,32 @@ fn width_is_gpus_in_a_gpu_cluster_and_json_has_the_notes() {
     let codes = report["note_codes"].as_array().unwrap();
     assert!(codes.iter().any(|note| note["code"] == "unread_columns"), "{codes:?}");
     assert_eq!(codes.len(), report["notes"].as_array().unwrap().len());
+}
+
+#[test]
+fn a_replay_and_a_description_have_the_values_of_the_notes() {
+    let site = table("cpu,count 64,3", "submit,duration,cpu,colour,size 0,5,40,red,L 9,5,20,red,M");
+    let described: Value =
+        serde_json::from_slice(&site.run("describe --json --trace").stdout).unwrap();
+
+    for report in [site.replay(""), described] {
+        let codes = report["note_codes"].as_array().unwrap();
+        let note = |code: &str| codes.iter().find(|note| note["code"] == code).unwrap();
+        assert_eq!(note("unread_columns")["columns"], json!(["colour", "size"]));
+        assert_eq!(note("machine_totals")["machine_count"], 3);
+        assert_eq!(note("machine_totals")["cores"], 192.0);
+        assert!(note("machine_totals")["file"].as_str().unwrap().ends_with("machines.csv"));
+    }
+}
+
+#[test]
+fn a_workload_is_drawn_from_a_file_whose_name_looks_like_options() {
+    for name in ["week --at work.csv", "week --for work.csv", "week --from work.csv"] {
+        let site = Site::new(&format!("synthetic:0.01,from=jobs:{name}"));
+        site.write(name, ["submit,duration,cpu", "0,500,1", "0,900,1", "600,500,1"]);
+        let report = site.replay("--cluster 2:cpu=4 --until 10m");
+        assert!(report["trace"].as_str().unwrap().contains("work.csv"), "{name}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The warnings of several runs as people read them: each one once, however many runs gave it.
 
 use crate::warning::Warning;
-use crate::words::{Spelling, fill};
+use crate::words::{Spelling, merged_text};
 
 /// Maximum number of runs that a warning names. It counts the others.
 const NAMED_RUNS_MAX: usize = 4;
@@ -46,7 +46,7 @@ impl MergedWarnings {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let line = |group: &Group| {
-            let text = fill(&group.warnings, Spelling::CommandLine);
+            let text = merged_text(&group.warnings, Spelling::CommandLine);
             if group.runs.len() == self.run_count || group.names_its_runs() {
                 return text;
             }

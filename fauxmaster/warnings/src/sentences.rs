@@ -1,10 +1,12 @@
 //! The sentence of each warning. `words.rs` explains what may stand in braces.
 
+use std::borrow::Cow;
+
 use crate::warning::Warning;
 
 impl Warning {
-    pub(crate) fn sentence(&self) -> &'static str {
-        match self {
+    pub(crate) fn sentence(&self) -> Cow<'static, str> {
+        let sentence = match self {
             Self::TasksLeftWaiting { can_drain: true, .. } => {
                 "a queue of {count:task} was left at the end, with censored waits; add {--drain=true} to keep running \
                  after the last arrival"
@@ -46,7 +48,7 @@ impl Warning {
             }
             Self::Stopped { .. } => "{cause}",
             Self::CommandsRefused { .. } => {
-                "the replay refused {count} of its own commands, which is a bug: first {first}"
+                "the replay refused {count} of its own commands, which is a bug: first {first_refusal}"
             }
             Self::Oracle { noise, .. } if *noise > 0.0 => {
                 "{policy} {is/are} {an oracle/oracles}: {it/they} saw the true run times, with log-normal noise of σ = \
@@ -97,17 +99,17 @@ impl Warning {
                 "{count} of the jobs have no recorded start, and start at once"
             }
             Self::ProposalsRefused { needs_priorities: true, .. } => {
-                "{hook}: {count} of its proposals were refused, first that of task {first}, and a job table without \
+                "{hook}: {count} of its proposals were refused, first that of task {first_refusal}, and a job table without \
                  priorities has only production jobs; set `columns` to `priority=100` to make them batch jobs"
             }
             Self::ProposalsRefused { has_sizes: true, .. } => {
-                "{hook}: {count} of its moves or sizes were refused, first that of task {first}"
+                "{hook}: {count} of its moves or sizes were refused, first that of task {first_refusal}"
             }
             Self::ProposalsRefused { .. } => {
-                "{hook}: {count} of its moves were refused, first that of task {first}"
+                "{hook}: {count} of its moves were refused, first that of task {first_refusal}"
             }
             Self::OrdersRefused { .. } => {
-                "{hook}: {count} of its orders were refused, first that for {first}"
+                "{hook}: {count} of its orders were refused, first that for {first_refusal}"
             }
             Self::PlacementsRefused { .. } => {
                 "{hook}: {count} of the plan's placements did not fit, and were refused, first that of task {first}"
@@ -140,7 +142,7 @@ impl Warning {
                 "the last tasks did not end, so their machines were no longer taken away"
             }
             Self::DrainsUnfinished { .. } => {
-                "drains could not evict {count} of the pods before their nodes were deleted, first {first}"
+                "drains could not evict {count} of the pods before their nodes were deleted, first {first_refusal}"
             }
             Self::TypeExhausted { .. } => "the autoscaler reached the `max` of {machine_type}",
             Self::TasksBeyondMarket => {
@@ -232,9 +234,17 @@ impl Warning {
                  {--start=empty} moves them"
             }
             Self::TableFinding { .. } => "{description}",
-            Self::TableDoubt { .. } => "{file}: {advice}",
+            Self::TableDoubt { note, .. } => return ["{file}: ", &note.sentence()].concat().into(),
+            Self::CarbonUnitAssumed { likely_unit: None, .. } => {
+                "{file}: `{column}` is read as grams per kWh, because its unit is none of {known_units}"
+            }
+            Self::CarbonUnitAssumed { implausible_peak: Some(_), .. } => {
+                "{file}: `{column}` is read as grams per kWh, but its highest value is {implausible_peak}; if its unit is \
+                 {likely_unit}, add {--columns=carbon.intensity=<pasteable>:<likely_unit>}"
+            }
             Self::CarbonUnitAssumed { .. } => {
-                "{file}: `{column}` is read as grams per kWh, {doubt}"
+                "{file}: `{column}` is read as grams per kWh, but WattTime gives a MOER in pounds per MWh; if its unit is \
+                 {likely_unit}, add {--columns=carbon.intensity=<pasteable>:<likely_unit>}"
             }
             Self::CarbonOutlasted => {
                 "the replay outlasts the carbon table, so the table's last value is used from then on"
@@ -252,6 +262,7 @@ impl Warning {
                 "{file}: it has no row between {before} and {after}, so one value holds in that gap: {periods}"
             }
             Self::Stored { .. } => "{text}",
-        }
+        };
+        sentence.into()
     }
 }

@@ -6,6 +6,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::note::Note;
+
 /// A reason to read the results of a run with care.
 ///
 /// In JSON, a warning is an object with its fields and its `code`, which is the variant's name in snake case. Stored results
@@ -68,7 +70,7 @@ pub enum Warning {
         /// The number of commands.
         count: u64,
         /// The first command, and why it was refused.
-        first: String,
+        first_refusal: String,
     },
 
     // What a comparison of policies has to allow for.
@@ -148,7 +150,7 @@ pub enum Warning {
         /// The number of proposals.
         count: u64,
         /// The task of the first, and why it was refused.
-        first: String,
+        first_refusal: String,
         /// Whether the hook could also resize jobs.
         has_sizes: bool,
         /// Whether the first was refused because its task is in production.
@@ -161,7 +163,7 @@ pub enum Warning {
         /// The number of orders.
         count: u64,
         /// The first order, and why it was refused.
-        first: String,
+        first_refusal: String,
     },
     /// A plan had placements that did not fit.
     PlacementsRefused {
@@ -219,7 +221,7 @@ pub enum Warning {
         /// The number of pods.
         count: u64,
         /// The first pod, and why it could not be evicted.
-        first: String,
+        first_refusal: String,
     },
     /// The autoscaler wanted more machines of a type than there are.
     TypeExhausted {
@@ -360,8 +362,9 @@ pub enum Warning {
     TableDoubt {
         /// The file.
         file: String,
-        /// The doubt, and how to settle it.
-        advice: String,
+        /// The doubt.
+        #[serde(with = "crate::note::with_code")]
+        note: Note,
     },
     /// A carbon intensity has no unit, and may not be in grams per kWh.
     CarbonUnitAssumed {
@@ -369,8 +372,14 @@ pub enum Warning {
         file: String,
         /// The column.
         column: String,
-        /// Why the unit may be another one.
-        doubt: String,
+        /// The column as `--columns` takes it.
+        pasteable: String,
+        /// The unit that the values or the name suggest; `None` if the name has an unknown unit.
+        likely_unit: Option<String>,
+        /// The highest value, if that is what suggests another unit.
+        implausible_peak: Option<f64>,
+        /// The units that a name may have.
+        known_units: String,
     },
     /// The replay lasts longer than the carbon table.
     CarbonOutlasted,
@@ -453,11 +462,14 @@ impl Warning {
         names.collect::<Vec<_>>().join(" ")
     }
 
-    /// Returns the code and the fields by their names.
+    /// Returns the code and the fields by their names, with those of a note among them.
     pub(crate) fn fields(&self) -> Map<String, Value> {
-        match serde_json::to_value(self) {
-            Ok(Value::Object(fields)) => fields,
-            _ => unreachable!("an enum with an internal tag is an object"),
+        let Ok(Value::Object(mut fields)) = serde_json::to_value(self) else {
+            unreachable!("an enum with an internal tag is an object")
+        };
+        if let Self::TableDoubt { note, .. } = self {
+            fields.extend(note.values());
         }
+        fields
     }
 }

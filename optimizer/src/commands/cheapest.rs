@@ -13,7 +13,7 @@ use optimizer::cheapest::advice::{AdviceOptions, Headroom};
 use optimizer::table;
 use terminal::note;
 use traces::catalogue::Catalogue;
-use traces::internal::table_options;
+use traces::internal::TraceName;
 
 use crate::{NAME, SearchArgs, answer, watched};
 
@@ -65,8 +65,8 @@ pub(crate) fn run_cheapest(
     budget: Budget,
 ) -> anyhow::Result<ExitCode> {
     let shape = &args.workload.shape;
-    let reading =
-        table_options(&shape.trace.trace, traces::ReadOptions { lenient: shape.trace.lenient });
+    let reading = TraceName::new(&shape.trace.trace)
+        .table_options(traces::ReadOptions { lenient: shape.trace.lenient });
     let catalogue = Catalogue::read_with(catalogue, &reading)?;
     ensure!(
         [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&shape.pending_allowance),
@@ -84,7 +84,7 @@ pub(crate) fn run_cheapest(
     }
     let advice = advice.options(&trace.cell, &options, budget)?;
     if let Some(warning) = catalogue.size_warning(&trace.cell).filter(|_| !shape.trace.quiet) {
-        note(NAME, &warning);
+        note(NAME, &warning.to_string());
     }
     let market = Market::new(trace, &catalogue, &options)?;
     ensure!(

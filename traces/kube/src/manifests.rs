@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use cell::Cell;
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use cell::kube::{Amounts, NODE_NAME_FIELD, Node, Taint, ZONE};
 use cell::{Bytes, Capacity, GPU_DEVICE_COUNT_MAX, Machine, MilliCpu};
 use k8s_openapi::api::core::v1 as core;
-use traces_model::doctor::Examiner;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 

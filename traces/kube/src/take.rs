@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 

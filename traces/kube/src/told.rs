@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use traces_model::doctor::Examiner;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 

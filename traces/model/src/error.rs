@@ -4,6 +4,8 @@
 use std::fmt;
 use std::sync::OnceLock;
 
+pub use warnings::quoted;
+
 /// The formats that the message of [`TraceError::UnknownFormat`] lists. That released variant cannot get a field for
 /// them, and only the crate `traces` knows them.
 static KNOWN_FORMATS: OnceLock<String> = OnceLock::new();
@@ -116,19 +118,6 @@ impl fmt::Display for TraceError {
     }
 }
 
-/// Maximum number of characters of a file's text that a message quotes. Our guess at what still
-/// reads well.
-const QUOTED_CHARS_MAX: usize = 60;
-
-/// Quotes a text from a file: escapes it to one line and cuts it to `QUOTED_CHARS_MAX`
-/// characters.
-pub fn quoted(text: &str) -> String {
-    match text.char_indices().nth(QUOTED_CHARS_MAX) {
-        None => format!("{text:?}"),
-        Some((at, _)) => format!("{:?}…", &text[..at]),
-    }
-}
-
 /// Replaces control characters, which file names and parsers' messages may contain, by spaces.
 pub fn one_line(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
@@ -157,7 +146,7 @@ mod tests {
         let check = |text: &str, expected: &str| assert_eq!(quoted(text), expected);
         check("-0.5", r#""-0.5""#);
         check("a\nb", r#""a\nb""#);
-        assert_eq!(quoted(&"ä".repeat(1000)).chars().count(), QUOTED_CHARS_MAX + 3);
+        assert_eq!(quoted(&"ä".repeat(1000)).chars().count(), 60 + 3);
         assert_eq!(one_line("a\r\nb"), "a  b");
     }
 }

@@ -9,13 +9,15 @@
 //! - [`catalogue`]: the machine types that can be rented.
 //! - [`events`], [`scale`]: events in the form and the units of Google's trace of 2011.
 //! - [`recorded`], [`sample`]: the state of a cell after such events, in a few figures.
-//! - [`doctor`], [`finding`], [`topic`]: collect and describe what is odd about a trace.
+//! - [`doctor`], [`finding`], [`extended_doctor`]: describe what is odd about a trace, which the [`examiner`] collects.
 //! - [`error`], [`place`]: errors that name the file, the line and the field.
 
 pub mod catalogue;
 pub mod doctor;
 pub mod error;
 pub mod events;
+pub mod examiner;
+pub mod extended_doctor;
 pub mod extra_columns;
 pub mod finding;
 pub mod history;
@@ -28,5 +30,5 @@ pub mod sample;
 pub mod scale;
 pub mod speeds;
 pub mod submissions;
-pub mod topic;
+
 pub mod usage;

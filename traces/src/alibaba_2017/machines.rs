@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use cell::{Bytes, Capacity, Machine, MilliCpu};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 use traces_model::submissions::Submissions;

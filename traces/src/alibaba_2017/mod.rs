@@ -32,8 +32,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use cell::{Bytes, MilliCpu, Priority, Resources, Unstated, UserId};
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, one_line};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, HistoryOptions};
 use traces_model::place::Place;

@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 pub(crate) use self::files::Files;
 use self::folder::Folder;
-pub(crate) use self::parsed::{ParsedCell, ParsedDoctor, ParsedHistory};
+pub(crate) use self::parsed::{ParsedCell, ParsedHistory};
 use traces_model::doctor::ReadOptions;
 use traces_model::error::{TraceError, one_line};
 use traces_tables::input;

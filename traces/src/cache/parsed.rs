@@ -5,16 +5,21 @@ use std::sync::Arc;
 
 use cell::Cell;
 use serde::{Deserialize, Serialize};
-use traces_model::doctor::Doctor;
+use traces_model::doctor::{Doctor, StoredDoctor};
+use traces_model::extended_doctor::Notes;
 use traces_model::extra_columns::ExtraColumns;
 use traces_model::history::History;
-use traces_model::history::stored::{StoredDoctor, StoredHistory};
+use traces_model::history::stored::StoredHistory;
 
 use crate::format::Parents;
 use crate::trace::{Trace, Workload};
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct ParsedCell(#[serde(with = "StoredTrace")] pub(crate) Trace);
+pub(crate) struct ParsedCell {
+    #[serde(with = "StoredTrace")]
+    pub(crate) trace: Trace,
+    pub(crate) notes: Notes,
+}
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ParsedHistory {
@@ -37,6 +42,3 @@ struct StoredTrace {
     doctor: Doctor,
     sha256: String,
 }
-
-#[derive(Serialize, Deserialize)]
-pub(crate) struct ParsedDoctor(#[serde(with = "StoredDoctor")] pub(crate) Doctor);

@@ -3,11 +3,11 @@
 use cell::{Capacity, Machine};
 use traces_model::error::TraceError;
 use traces_model::history::History;
-use traces_model::topic::Topic;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::units::instant;
 use traces_tables::records::Records;
 use traces_tables::rows::{Layout, plain};
+use warnings::Note;
 
 use crate::format::{Format, Reader};
 use crate::jobs::{self, Jobs, Preset};
@@ -42,8 +42,8 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                 Some(machines) => {
                     file.choice()
                         .into_iter()
-                        .for_each(|choice| reader.examiner.tell(Topic::Sheet, &file.label, choice));
-                    reader.examiner.tell(Topic::Totals, &file.label, machines::summary(&machines));
+                        .for_each(|choice| reader.examiner.tell(&file.label, choice));
+                    reader.examiner.tell(&file.label, machines::summary(&machines));
                     machines
                 }
                 None => machine_table::read(reader, &file, &PRESET.machine_defaults())?,
@@ -101,10 +101,8 @@ fn by_day(
     }
     let totals = || days.iter().map(|it| it.1.iter().map(|&it| u64::from(it)).sum::<u64>());
     let (least, most) = (totals().min().unwrap_or(0), totals().max().unwrap_or(0));
-    let (count, gpus) = (days.len(), all.len() as u64 * u64::from(PRESET.gpus_of_a_node));
-    let said = format!(
-        "each virtual cluster has its largest size of {count} days, which makes {gpus} GPUs; a day had {least} to {most}"
-    );
-    reader.examiner.tell(Topic::InferredCluster, &file.label, said);
+    let gpus = all.len() as u64 * u64::from(PRESET.gpus_of_a_node);
+    let note = Note::LargestDailySizes { day_count: days.len(), gpus, daily_gpus: [least, most] };
+    reader.examiner.tell(&file.label, note);
     Ok(Some(all))
 }

@@ -10,11 +10,11 @@ use serde::Deserialize;
 use traces_model::error::TraceError;
 use traces_model::history::History;
 use traces_model::keys::TaskKey;
-use traces_model::topic::Topic;
 use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
 use traces_tables::input::{InputFile, find_table};
 use traces_tables::records::{Records, parse_json};
 use traces_tables::rows::{Layout, rounded};
+use warnings::Note;
 
 use crate::format::{Format, Reader};
 use crate::jobs::{self, Jobs, Preset};
@@ -193,11 +193,7 @@ fn hosts(reader: &mut Reader<'_>, path: &Path) -> Result<Vec<Machine>, TraceErro
             let size = match (memory.size.as_str(), memory.size.as_f64()) {
                 (Some(text), _) => text.replace(' ', "").replace("Bytes", "").replace("bytes", ""),
                 (None, Some(number)) if number >= MIB_COUNT_MAX => {
-                    reader.examiner.tell_once(
-                        Topic::DoubtfulUnit,
-                        &file.label,
-                        format!("a memory of {number} is too large for MiB, and is read as bytes"),
-                    );
+                    reader.examiner.tell_once(&file.label, Note::MemoryInBytes { memory: number });
                     format!("{number:.0}")
                 }
                 (None, _) => format!("{}Mi", memory.size),

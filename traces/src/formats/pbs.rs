@@ -5,12 +5,13 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use traces_model::doctor::{Examiner, Tally};
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::{Examiner, Tally};
 use traces_model::finding::FindingKind;
 use traces_tables::input::{InputFile, Text};
 use traces_tables::mapped::units;
 use traces_tables::rows::{Rows, Value, rounded};
+use warnings::GpuColumn;
 
 use crate::format::Format;
 use crate::jobs::{self, Preset};
@@ -46,7 +47,7 @@ pub(crate) const PRESET: Preset = Preset {
         Ok(true)
     },
     rows: |file| Ok(Some(Box::new(Log::open(file)?))),
-    gpu_advice: "they are read from ngpus, gpus and gpu in Resource_List",
+    gpus_in: GpuColumn::ResourceList,
     ..Preset::PLAIN
 };
 

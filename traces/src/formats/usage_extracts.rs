@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use cell::{Bytes, Capacity, MilliCpu, Resources};
 use traces_model::error::TraceError;
 use traces_model::history::History;
-use traces_model::topic::Topic;
 use traces_tables::input::{self, find_table};
 use traces_tables::records::Records;
 use traces_tables::rows::{Layout, rounded};
+use warnings::Note;
 
 use crate::format::{Format, Reader};
 use crate::services::{self, Service, WINDOWS_PER_DAY, WindowUsage};
@@ -180,12 +180,14 @@ fn google_services(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let all_count = jobs.len();
     let day_count = jobs.values().map(|job| job.cpu.len()).max().unwrap_or(0);
     jobs.retain(|_, job| job.cpu.len() == day_count && job.memory.keys().eq(job.cpu.keys()));
-    let note = format!(
-        "{} of {all_count} jobs have usage on all {day_count} days and are kept; {} of them are cut to {REPLICAS_MAX} replicas",
-        jobs.len(),
-        jobs.values().filter(|job| job.task_count > REPLICAS_MAX).count()
-    );
-    reader.examiner.tell(Topic::ServicesLeftOut, &reader.source.format, note);
+    let note = Note::IncompleteServices {
+        kept_count: jobs.len(),
+        job_count: all_count,
+        day_count,
+        cut_count: jobs.values().filter(|job| job.task_count > REPLICAS_MAX).count(),
+        replicas_max: REPLICAS_MAX,
+    };
+    reader.examiner.tell(&reader.source.format, note);
 
     let service = |(id, job): (u64, GoogleJob)| {
         let cpu = job.usage_of_a_task(&job.cpu, GOOGLE_MILLI_CPU);

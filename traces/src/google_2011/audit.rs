@@ -4,8 +4,8 @@
 //! never changes an event and never stops: an impossible event is counted, and then taken as true.
 
 use foldhash::{HashMap, HashSet};
-use traces_model::doctor::Examiner;
 use traces_model::events::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::keys::{TaskKey, TimeUs};
 

@@ -6,9 +6,9 @@
 
 use std::marker::PhantomData;
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::events::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use traces_model::examiner::Examiner;
 use traces_model::keys::{TaskKey, TimeUs};
 use traces_tables::input::InputFile;
 use traces_tables::table::{Row, Table};

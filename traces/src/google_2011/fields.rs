@@ -1,8 +1,8 @@
 //! Reads the amounts, priorities and flags in Google's tables.
 
 use cell::{Bytes, MilliCpu};
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, one_line};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 use traces_model::scale::{Amounts, BYTES_OF_ONE, CPU_OF_ONE, PRIORITY_MAX, SHARES_OF_ONE};

@@ -6,9 +6,9 @@
 //! killed job is the job of that user whose FINISH or FAIL is the latest in the 10 ms up to the KILL.
 
 use foldhash::{HashMap, HashMapExt};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::events::TaskEventKind;
+use traces_model::examiner::Examiner;
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
 use traces_tables::input::InputHash;

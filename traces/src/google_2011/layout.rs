@@ -6,8 +6,8 @@
 
 use std::path::{Path, PathBuf};
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 use traces_tables::input::{Reach, files_in, label, listed};

@@ -13,12 +13,13 @@ use std::collections::{BTreeSet, HashMap};
 use cell::{
     Attributes, Capacity, Cell, Host, Job, JobKind, Machine, MachineId, Task, TaskState, UserId,
 };
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::events::PLATFORM;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 use traces_model::scale::{self, Amounts};
+use warnings::Counted;
 
 /// A machine at the moment of the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +52,9 @@ const NOBODY: u32 = 0;
 /// Reports pending tasks, which a packing from scratch leaves out, to the doctor.
 pub(super) fn note_waiting(tasks: &[SnapshotTask], examiner: &mut Examiner) {
     for SnapshotTask { place, job, index, .. } in tasks.iter().filter(|task| !task.is_running) {
-        examiner.note(FindingKind::WaitingTask, place, || format!("task {job}/{index}"));
+        examiner.remark(FindingKind::WaitingTask, Counted::WaitingTasks.note(), place, || {
+            format!("task {job}/{index}")
+        });
     }
 }
 

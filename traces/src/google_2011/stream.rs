@@ -8,9 +8,9 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::events::{Event, MachineEvent, TaskEvent};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::keys::TimeUs;
 use traces_tables::input::InputHash;

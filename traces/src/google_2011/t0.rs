@@ -7,8 +7,8 @@
 use std::path::Path;
 
 use cell::Cell;
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_tables::input::{InputFile, InputHash, Reach, files_in, label};
 use traces_tables::table::{Header, Row, Table};
 

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_tables::input::{InputFile, InputHash, label, listed};
 
 use super::{event, layout};

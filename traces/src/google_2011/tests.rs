@@ -33,7 +33,7 @@ const T0_TASKS: &str = "\
 fn forgetting_parents_gives_the_history_that_is_built_without_them() {
     let (tables, until_us) = (super::Tables::bundled(), 1_800_000_000);
     let (mut examiner, mut hash) =
-        (traces_model::doctor::Examiner::new(STRICT), Default::default());
+        (traces_model::examiner::Examiner::new(STRICT), Default::default());
     let mut kinship = super::kinship(&tables, until_us, &mut examiner, &mut hash).unwrap();
     kinship.forget_parents();
     let mut builder = super::Builder::new(kinship);

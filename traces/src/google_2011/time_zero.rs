@@ -9,9 +9,9 @@
 use std::collections::HashMap;
 
 use cell::Cell;
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::events::{MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
+use traces_model::examiner::Examiner;
 use traces_model::keys::TaskKey;
 
 use super::snapshot::{self, SnapshotMachine, SnapshotTask};

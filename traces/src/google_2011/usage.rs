@@ -3,8 +3,8 @@
 //! In: the parts of the table. Out: a [`Usage`] that answers for a task and a time. Of its twenty
 //! columns only the times, the task, the CPU rate and the canonical memory usage are read.
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::keys::{TaskKey, TimeUs};
 use traces_model::place::Place;

@@ -23,11 +23,11 @@ use traces_model::keys::TaskKey;
 use traces_model::kinship::Kinship;
 use traces_model::scale::Scale;
 use traces_model::submissions::{TASK_COUNT_MAX, job_of_alike};
-use traces_model::topic::Topic;
 use traces_model::usage::Usage;
 use traces_model::usage::curves::Curves;
 use traces_tables::input::watch::{self, Aspect};
 use traces_tables::input::{self, InputFile};
+use warnings::Note;
 
 use crate::format::Reader;
 use crate::google_2011::tables::tables_hash;
@@ -422,8 +422,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<Option<History>, TraceE
     let folder = reader.source.folder()?;
     let file = InputFile::read(&folder.join(NAME))?;
     if tables_hash(&folder).ok() != Some(header.tables_sha256) {
-        let said = "the tables have changed, so only they are read: without GPUs, constraints and dependencies";
-        reader.examiner.tell(Topic::ExportCaveat, &file.label, said.to_owned());
+        reader.examiner.tell(&file.label, Note::ChangedTables);
         return Ok(None);
     }
     reader.hash.add(NAME, &file);

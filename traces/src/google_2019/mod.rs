@@ -27,10 +27,10 @@ use traces_model::history::History;
 use traces_model::keys::{original_job, small};
 use traces_model::kinship::Kinship;
 use traces_model::place::Place;
-use traces_model::topic::Topic;
 use traces_model::usage::Usage;
 use traces_tables::input::{Reach, files_in, label};
 use traces_tables::rows::plain;
+use warnings::Note;
 
 use self::rows::{Rows, Table};
 use crate::format::{Format, Reader};
@@ -67,9 +67,9 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Rows, TraceError> {
             Some(table) => files.push((table, path)),
             None if name == ExportSettings::FILE => {
                 let settings = ExportSettings::parse(&reader.read(&path)?, source)?;
-                settings.caveats.iter().for_each(|it| {
-                    reader.examiner.tell(Topic::ExportCaveat, &label(&path), it.clone())
-                });
+                for text in settings.caveats.iter().cloned() {
+                    reader.examiner.tell(&label(&path), Note::ExportCaveat { text });
+                }
                 rows.settings = Some(settings);
             }
             None => reader.examiner.note_unread_file(&label(&path), "its path names no table"),

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::queue::Rack;
 use cell::{Bytes, GPU_DEVICE_COUNT_MAX, GpuRequest, MilliCpu, MilliGpu, Priority};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
 use traces_model::events::{MachineEvent, MachineEventKind, TaskEventKind};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::JobTerms;
 use traces_model::keys::TaskKey;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use traces_model::doctor::Examiner;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 
 use super::mixed_nodes::WholeNodes;

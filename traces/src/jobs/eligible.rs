@@ -4,14 +4,14 @@
 //! a table may use its name for something else, such as `yes` and `no`. Such values cause a warning instead of an error, unless
 //! `--columns` names the column.
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
-use traces_model::topic::Topic;
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::needs_order;
 use traces_tables::records::Records;
+use warnings::{Counted, Note};
 
 use super::read::{JobRow, Jobs};
 use crate::job_fields::ELIGIBLE;
@@ -56,7 +56,7 @@ impl EligibleColumn {
             Ok(None) => return Ok(()),
             Err(error) if needs_order(&error) => return Err(error),
             Err(TraceError::Field { problem, .. }) if !self.is_chosen => {
-                let rows = "jobs that arrive at their submission because `eligible` is not a time (--columns eligible=- ignores the column)";
+                let rows = Counted::EligibleWithoutTime.note();
                 examiner.remark(FindingKind::MissingValue, rows, &records.place(), || problem);
                 return Ok(());
             }
@@ -76,8 +76,7 @@ impl EligibleColumn {
     pub(super) fn apply(self, jobs: &mut Jobs, file: &str, examiner: &mut Examiner) {
         let holds_flags = self.has_value && !self.has_value_other_than_0_or_1;
         if holds_flags && !self.is_chosen {
-            let note = "`eligible` holds only 0 and 1, so it is not read as a time";
-            return examiner.tell_once(Topic::EligibleFlags, file, note.to_owned());
+            return examiner.tell_once(file, Note::EligibleFlags);
         }
         for LateArrival { row, time_us } in self.late_arrivals {
             jobs.rows[row].submit = Some(time_us);

@@ -11,6 +11,7 @@ use cell::internal::expand_host_list;
 use cell::{Capacity, Machine, MilliCpu};
 use traces_model::submissions::{Run, TASK_COUNT_MAX};
 use traces_tables::rows::items;
+use warnings::Note;
 
 use super::read::{JobRow, Jobs};
 use crate::machines::{COUNT_MAX, add_alike, add_node, features, gpu_types, join_partition};
@@ -26,9 +27,9 @@ type Amounts = [u64; 2];
 
 pub(super) struct Inferred {
     pub(super) machines: Vec<Machine>,
-    /// What they were inferred from.
-    pub(super) by: &'static str,
-    /// Whether that is a recorded schedule, which needed at least these. Otherwise it is one in which nobody waits.
+    /// Whether they were inferred from the nodes that the jobs name, and not only from their sizes.
+    has_node_names: bool,
+    /// Whether the schedule is a recorded one, which needed at least these. Otherwise it is one in which nobody waits.
     pub(super) is_least: bool,
 }
 
@@ -87,11 +88,7 @@ impl Inferred {
         }
         let is_least = ran.iter().any(|it| it.start.is_some());
         if ran.iter().filter(|it| it.hosts > 0).count() * 10 >= ran.len() * 9 {
-            return Ok(Self {
-                machines: named(jobs, &ran)?,
-                by: "the peak of each node that its jobs name",
-                is_least,
-            });
+            return Ok(Self { machines: named(jobs, &ran)?, has_node_names: true, is_least });
         }
         let (mut uses, mut size, mut count) = (Uses::default(), [1000, 0], 1);
         for job in ran {
@@ -115,11 +112,40 @@ impl Inferred {
             count,
             &Machine { capacity: capacity(size), ..Machine::default() },
         )?;
-        Ok(Self { machines, by: "its largest job and its peak, since it names no nodes", is_least })
+        Ok(Self { machines, has_node_names: false, is_least })
     }
 
-    /// Returns the commonest sizes as `--cluster` takes them, and the number of the other machines.
+    /// Says what was inferred.
+    pub(super) fn note(&self) -> Note {
+        let Sizes { commonest, other_node_count } = self.sizes();
+        Note::InferredCluster {
+            cluster: commonest,
+            other_node_count,
+            has_node_names: self.has_node_names,
+            is_lower_bound: self.is_least,
+        }
+    }
+
+    /// Returns what the machines were inferred from, for an error.
+    pub(super) const fn evidence(&self) -> &'static str {
+        if self.has_node_names {
+            "the peak of each node that its jobs name"
+        } else {
+            "its largest job and its peak, since it names no nodes"
+        }
+    }
+
+    /// Returns the sizes of the machines, for an error.
     pub(super) fn written(&self) -> String {
+        match self.sizes() {
+            Sizes { commonest, other_node_count: 0 } => commonest,
+            Sizes { commonest, other_node_count } => {
+                format!("{commonest} and {other_node_count} other nodes")
+            }
+        }
+    }
+
+    fn sizes(&self) -> Sizes {
         let mut counts: BTreeMap<&Capacity, usize> = BTreeMap::new();
         self.machines.iter().for_each(|it| *counts.entry(&it.capacity).or_default() += 1);
         let mut sizes = Vec::from_iter(counts);
@@ -129,12 +155,18 @@ impl Inferred {
             0 => format!("{count}:cpu={}", size.cpu.0.div_ceil(1000)),
             gpus => format!("{count}:cpu={},gpu={gpus}", size.cpu.0.div_ceil(1000)),
         };
-        let written = named.iter().map(group).collect::<Vec<_>>().join(",");
-        match others.iter().map(|it| it.1).sum::<usize>() {
-            0 => written,
-            more => format!("{written} and {more} other nodes"),
+        Sizes {
+            commonest: named.iter().map(group).collect::<Vec<_>>().join(","),
+            other_node_count: others.iter().map(|(_, count)| count).sum(),
         }
     }
+}
+
+/// The sizes of some machines.
+struct Sizes {
+    /// The commonest sizes, as `--cluster` takes them.
+    commonest: String,
+    other_node_count: usize,
 }
 
 /// What the jobs on one node show of it.

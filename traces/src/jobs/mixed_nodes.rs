@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use cell::{Bytes, Capacity, Machine, MilliCpu};
-use traces_model::doctor::Examiner;
-use traces_model::topic::Topic;
+use traces_model::examiner::Examiner;
+use warnings::Note;
 
 use super::read::Jobs;
 use super::span::{self, Amounts, CPU, DISK, GPU, RAM};
@@ -158,13 +158,14 @@ pub(super) fn divide(
         rest = &rest[node.as_ref().map_or(1, |node| node.machine_count)..];
         let Some(Node { whole, .. }) = node else {
             if is_mixed(first) {
-                of_undivided.get_or_insert_with(|| format!("{UNDIVIDED}, as on {}", first.name));
+                of_undivided
+                    .get_or_insert_with(|| Note::UndividedNodes { first: first.name.clone() });
             }
             machines.push(first.clone());
             continue;
         };
         let parts = parts_of(&whole, &demands);
-        of_divided.get_or_insert_with(|| format!("{DIVIDED}, such as {}", described(&parts)));
+        of_divided.get_or_insert_with(|| Note::DividedNodes { parts: described(&parts) });
         for part in parts.iter().flat_map(numbered_pieces) {
             let largest = whole_nodes.entry(part.capacity.clone()).or_default();
             *largest = whole.capacity.clone().max(largest.clone());
@@ -174,15 +175,9 @@ pub(super) fn divide(
             return Err(format!("its GPU types make more than {COUNT_MAX} machines"));
         }
     }
-    of_divided
-        .into_iter()
-        .chain(of_undivided)
-        .for_each(|note| examiner.tell(Topic::SplitNodes, &jobs.file, note));
+    of_divided.into_iter().chain(of_undivided).for_each(|note| examiner.tell(&jobs.file, note));
     Ok(whole_nodes)
 }
-
-const DIVIDED: &str = "nodes with several GPU types become a machine for each type";
-const UNDIVIDED: &str = "a job for one GPU type may use all GPUs of a node with several types if the node is for rent, or no GRES such as gpu:a100:2,gpu:t4:2 counts them";
 
 fn described(parts: &[Machine]) -> String {
     let described = parts.iter().map(|part| {

@@ -33,7 +33,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cell::Machine;
-use traces_model::topic::Topic;
+use warnings::Note;
 
 use crate::machines::cluster::of_cluster;
 use crate::machines::{self, features, gpu_types, machine_table};
@@ -73,12 +73,10 @@ pub(crate) fn machines_of(
             .into_iter()
             .try_for_each(|it| machines::add_node(&mut all, it))
             .map_err(|it| source.error(it))?;
-        reader.examiner.tell(
-            Topic::SplitNodes,
-            conf,
-            format!("its {count} nodes are read as {} machines", all.len()),
-        );
-        reader.examiner.tell(Topic::Totals, conf, machines::summary(&all));
+        reader
+            .examiner
+            .tell(conf, Note::NodesAsMachines { node_count: count, machine_count: all.len() });
+        reader.examiner.tell(conf, machines::summary(&all));
         return Ok(all);
     }
     let mut all = stated(reader, table, jobs, preset)?;
@@ -90,15 +88,8 @@ pub(crate) fn machines_of(
             gpu_types::copy(node, machine);
         })
         .count();
-    let and_types = if nodes.iter().any(|node| gpu_types::of(node).next().is_some()) {
-        " and GPU types"
-    } else {
-        ""
-    };
-    let said = format!(
-        "of its nodes only the features{and_types} are read, for the {count} machines that have their names"
-    );
-    reader.examiner.tell(Topic::UnreadSlurmSettings, conf, said);
+    let has_gpu_types = nodes.iter().any(|node| gpu_types::of(node).next().is_some());
+    reader.examiner.tell(conf, Note::OnlyNodeFeatures { machine_count: count, has_gpu_types });
     Ok(all)
 }
 
@@ -122,17 +113,7 @@ fn stated(
     {
         let inferred = Inferred::of(jobs)
             .map_err(|it| source.error(format!("--cluster infer: the table {it}")))?;
-        let (written, by) = (inferred.written(), inferred.by);
-        let doubt = if inferred.is_least {
-            "may be larger"
-        } else {
-            "is so large that hardly a job waits, for lack of starts"
-        };
-        reader.examiner.tell(
-            Topic::InferredCluster,
-            &jobs.file,
-            format!("the cluster is inferred from {by}, and {doubt}: {written}"),
-        );
+        reader.examiner.tell(&jobs.file, inferred.note());
         return Ok(inferred.machines);
     }
     match (table, of_cluster(reader)?) {
@@ -151,7 +132,7 @@ fn stated(
             )),
             Ok(inferred) => source.error(format!(
                 "it has no machines; by {}, there were at least {}: {}, or state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8",
-                inferred.by,
+                inferred.evidence(),
                 inferred.written(),
                 machines::PROPOSAL
             )),

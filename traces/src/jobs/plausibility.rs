@@ -1,10 +1,10 @@
 //! What a table of jobs says but hardly means. Each check tells the user; only a zero among dates is changed.
 
-use traces_model::doctor::Examiner;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
-use traces_model::topic::Topic;
 use traces_tables::mapped::{look_like_day_numbers, pasteable};
+use warnings::{Counted, Note};
 
 use super::build::{DATE_US_MIN, DAY_US};
 use super::preset::Extra;
@@ -18,7 +18,7 @@ const HOUR_US: u64 = 3600 * SECOND_US;
 pub(super) struct Columns {
     pub(super) has_ids: bool,
     /// What to say if the arrivals look like day numbers; `None` if their unit is stated.
-    pub(super) day_number_advice: Option<String>,
+    pub(super) day_number_advice: Option<Note>,
     pub(super) requested: Option<String>,
     /// The column of the durations, if it is in a workbook and nothing states its unit.
     pub(super) workbook_duration: Option<String>,
@@ -54,15 +54,11 @@ pub(super) fn compare_duration(job: &JobRow, extra: &mut Extra<'_>) {
     }
     let detail = || {
         let has_wait = job.submit.is_some_and(|it| (it + duration).abs_diff(end) <= SECOND_US);
-        let cause = if has_wait {
-            ", so it includes the wait; --columns duration=- leaves it out"
-        } else {
-            ""
-        };
+        let cause = if has_wait { ", so it includes the wait" } else { "" };
         let between = (i128::from(end) - i128::from(start)) / i128::from(SECOND_US);
         format!("job {} has {} s instead of {between} s{cause}", job.name, duration / SECOND_US)
     };
-    let rows = "jobs whose duration is not end minus start, taken to run for their duration";
+    let rows = Counted::ContradictedDurations.note();
     extra.examiner.remark(FindingKind::UnlikelyAmount, rows, &extra.records.place(), detail);
 }
 
@@ -72,18 +68,15 @@ pub(super) fn check(jobs: &mut Jobs, columns: &Columns, examiner: &mut Examiner)
     if columns.has_ids {
         count_repeated_rows(jobs, examiner);
     }
-    let mut tell = |topic, doubt: Option<String>| {
-        doubt.into_iter().for_each(|doubt| examiner.tell(topic, &jobs.file, doubt));
-    };
     let (rows, Columns { day_number_advice, requested, workbook_duration, .. }) =
         (&jobs.rows, columns);
-    tell(Topic::DoubtfulUnit, day_number_advice.clone().filter(|_| has_day_numbers(rows)));
-    tell(Topic::OverrunLimits, requested.as_ref().and_then(|column| overrun_limits(rows, column)));
-    tell(
-        Topic::DoubtfulUnit,
+    let doubts = [
+        day_number_advice.clone().filter(|_| has_day_numbers(rows)),
+        requested.as_ref().and_then(|column| overrun_limits(rows, column)),
         workbook_duration.as_ref().and_then(|column| durations_in_days(rows, column)),
-    );
-    tell(Topic::LeadIn, lead_in(rows));
+        lead_in(rows),
+    ];
+    doubts.into_iter().flatten().for_each(|note| examiner.tell(&jobs.file, note));
 }
 
 /// Lets a job that was submitted at 0 among dates arrive at its start, or leaves it out.
@@ -124,17 +117,15 @@ fn has_day_numbers(rows: &[JobRow]) -> bool {
 }
 
 /// Warns if most durations are under ten seconds and some have fractions. pandas writes a duration to a workbook in days.
-fn durations_in_days(rows: &[JobRow], column: &str) -> Option<String> {
+fn durations_in_days(rows: &[JobRow], column: &str) -> Option<Note> {
     let durations = || rows.iter().filter_map(|job| job.duration);
     let are_short = durations().filter(|&us| us < 10 * SECOND_US).count() * 2 > durations().count();
-    (are_short && durations().any(|us| us % SECOND_US != 0)).then(|| {
-        let option = pasteable(column);
-        format!("the values of `{column}` are read as seconds, but look like days; for days, add --columns duration={option}:d")
-    })
+    (are_short && durations().any(|us| us % SECOND_US != 0))
+        .then(|| Note::DurationsInDays { column: column.to_owned(), pasteable: pasteable(column) })
 }
 
 /// Warns if four of five jobs that finished ran a tenth longer than their limits.
-fn overrun_limits(rows: &[JobRow], column: &str) -> Option<String> {
+fn overrun_limits(rows: &[JobRow], column: &str) -> Option<Note> {
     let pairs =
         || rows.iter().filter(|it| !it.has_failed).filter_map(|it| it.duration.zip(it.requested));
     let beyond = |factor: u64| {
@@ -142,17 +133,18 @@ fn overrun_limits(rows: &[JobRow], column: &str) -> Option<String> {
     };
     let (all, count) = (pairs().count(), beyond(1));
     let unit = if beyond(60) * 5 <= all { "min" } else { "h" };
-    (count > 0 && count * 5 >= all * 4).then(|| {
-        format!(
-            "{count} of {all} finished jobs ran longer than their `{column}`, at which a queue discipline ends them; if its \
-             unit is wrong, add --columns requested={column}:{unit}"
-        )
+    (count > 0 && count * 5 >= all * 4).then(|| Note::OverrunLimits {
+        job_count: count,
+        finished_count: all,
+        column: column.to_owned(),
+        pasteable: pasteable(column),
+        likely_unit: unit.to_owned(),
     })
 }
 
 /// Warns of a long time with few arrivals before the first job ends. A query for a period also gives the old jobs that
 /// still ran in it, but not those that had ended.
-fn lead_in(rows: &[JobRow]) -> Option<String> {
+fn lead_in(rows: &[JobRow]) -> Option<Note> {
     let ran = || rows.iter().filter(|it| it.run() != Run::Never);
     let window =
         ran().filter_map(|it| it.end.or(Some(it.start.or(it.submit)? + it.duration?))).min()?;
@@ -162,11 +154,6 @@ fn lead_in(rows: &[JobRow]) -> Option<String> {
     let early_count = times().filter(|&it| it < window).count();
     let late_count = times().count() - early_count;
     let is_thin = 4.0 * early_count as f64 * (rest_us as f64) < late_count as f64 * lead_us as f64;
-    (late_count >= 4 && lead_us >= HOUR_US && lead_us * 4 >= rest_us && is_thin).then(|| {
-        let hours = lead_us / HOUR_US;
-        format!(
-            "no job ends in the first {hours} h, and only {early_count} arrive: the table may lack the jobs that ended \
-             before its period; --warm-up {hours}h leaves that time out of the metrics"
-        )
-    })
+    (late_count >= 4 && lead_us >= HOUR_US && lead_us * 4 >= rest_us && is_thin)
+        .then_some(Note::LeadIn { hours: lead_us / HOUR_US, arrival_count: early_count })
 }

@@ -3,11 +3,12 @@
 use std::borrow::Cow;
 
 use cell::Band;
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_tables::mapped::{Choice, OwnRows};
 use traces_tables::records::Records;
+use warnings::GpuColumn;
 
 use super::read::{JobRow, Jobs};
 use crate::machines::machine_table::Defaults;
@@ -71,7 +72,7 @@ pub(crate) struct Preset {
     pub(crate) finish: fn(&mut Jobs, &mut Examiner),
     /// What helps if a table has no times, in the place of `--columns`.
     pub(crate) time_advice: Option<&'static str>,
-    pub(crate) gpu_advice: &'static str,
+    pub(crate) gpus_in: GpuColumn,
 }
 
 impl Preset {
@@ -88,7 +89,7 @@ impl Preset {
         stand_ins: &[],
         finish: |_, _| {},
         time_advice: None,
-        gpu_advice: "if an unread column has them, add --columns gpu=COLUMN",
+        gpus_in: GpuColumn::Any,
     };
 
     pub(crate) fn machine_defaults(&self) -> Defaults {

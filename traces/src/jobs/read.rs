@@ -6,20 +6,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cell::{Band, Priority};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::ActEnd;
 use traces_model::place::Place;
 use traces_model::scale::priority_of;
 use traces_model::submissions::Run;
-use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, Reach, files_in, label};
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::units::DateOrder;
 use traces_tables::mapped::{Choice, Opening, with_date_order};
 use traces_tables::records::Records;
 use traces_tables::rows::items;
+use warnings::{GpuColumn, Note};
 
 use super::eligible::EligibleColumn;
 use super::extra_columns::ExtraRows;
@@ -173,7 +173,7 @@ pub(crate) struct Jobs {
     pub(crate) has_waits: bool,
     pub(crate) has_ids: bool,
     /// Why no job may have a GPU, and what helps.
-    pub(crate) gpu_advice: &'static str,
+    pub(crate) gpus_in: GpuColumn,
     /// Whether a job that is larger than a node spans nodes.
     pub(crate) spans: bool,
 }
@@ -207,7 +207,7 @@ impl Jobs {
             hosts: names(""),
             kinds: names(""),
             extra_columns: ExtraRows::default(),
-            gpu_advice: Preset::PLAIN.gpu_advice,
+            gpus_in: Preset::PLAIN.gpus_in,
             spans,
         }
     }
@@ -243,11 +243,7 @@ impl Jobs {
                 .is_ok_and(|it| it.parent().is_some_and(|it| label(it).contains('=')))
         };
         if paths.iter().any(is_keyed) {
-            reader.examiner.tell(
-                Topic::FolderValues,
-                &name,
-                "the values in the names of its folders are not read".into(),
-            );
+            reader.examiner.tell(&name, Note::FolderValues);
         }
         let files: Vec<InputFile> =
             paths.iter().map(|it| reader.read_table(it)).collect::<Result<_, _>>()?;
@@ -271,7 +267,7 @@ impl Jobs {
         let user = choices(reader)?;
         with_date_order(&mut reader.examiner, |order, examiner| {
             let mut jobs =
-                Self { gpu_advice: preset.gpu_advice, ..Self::new(name.clone(), preset.spans) };
+                Self { gpus_in: preset.gpus_in, ..Self::new(name.clone(), preset.spans) };
             jobs.files = files.iter().map(|it| it.label.clone()).collect();
             let mut columns = plausibility::Columns::default();
             for (file, number) in files.iter().zip(0..) {
@@ -315,18 +311,9 @@ impl Jobs {
         let has_steps =
             has(STEPS) && (!has_times || user.iter().any(|it| it.field == FIELDS[STEPS].name));
         if has_steps {
-            examiner.tell_once(
-                Topic::UnitOfWork,
-                &file.label,
-                "its work is in steps, so only a replay with --speeds knows its run times"
-                    .to_owned(),
-            );
+            examiner.tell_once(&file.label, Note::WorkInSteps);
         } else if has(STEPS) {
-            examiner.tell_once(
-                Topic::UnitOfWork,
-                &file.label,
-                "its run times are the work; --columns steps=COLUMN takes the steps".to_owned(),
-            );
+            examiner.tell_once(&file.label, Note::UnreadSteps);
         }
         if preset.needs_times && !has_times && !has_steps {
             return Err(lacks(DURATION));

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use cell::{Constraint, Machine};
-use traces_model::doctor::Examiner;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::topic::Topic;
+use warnings::Note;
 
 use super::read::{JobRow, Jobs};
 use crate::machines::{Partitions, Room, features, gpu_types};
@@ -43,18 +43,15 @@ impl Rooms {
         let (partitions, names) = (Partitions::of(machines), &jobs.partitions.all);
         let is_one_pool = partitions.is_one_pool();
         if is_one_pool && names.len() > 2 {
-            let said = format!(
-                "the machines name no partitions, so all {} share them; `partition={}` in --cluster keeps one apart",
-                names.len() - 1,
-                names[1]
-            );
-            examiner.tell(Topic::Partitions, &jobs.file, said);
+            let note = Note::MachinesWithoutPartitions {
+                partition_count: names.len() - 1,
+                first: names[1].clone(),
+            };
+            examiner.tell(&jobs.file, note);
         }
-        if let Some([one, other]) = partitions.sharing(names) {
-            let said = format!(
-                "partitions such as {one} and {other} share machines; but for --queue slurm, each has a queue of its own, and that whose first job came first is served first"
-            );
-            examiner.tell(Topic::Partitions, &jobs.file, said);
+        if let Some(pair) = partitions.sharing(names) {
+            let [first, second] = pair.map(ToString::to_string);
+            examiner.tell(&jobs.file, Note::OverlappingPartitions { first, second });
         }
         let mut rooms = BTreeMap::new();
         for at in 0..jobs.rows.len() {

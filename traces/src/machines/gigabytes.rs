@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cell::{Cell, Machine};
+use warnings::{MachineSource, Note};
 
 /// What one task of a job asks for.
 pub(crate) struct Request<'a> {
@@ -21,13 +22,12 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Returns the warning, if some request in binary units would fit a machine whose decimal size were binary too. `remedy`
-/// says how to write that.
+/// Returns the note, if some request in binary units would fit a machine whose decimal size were binary too.
 pub(crate) fn near_misses<'a>(
     machines: impl Iterator<Item = &'a Machine>,
     requests: impl Iterator<Item = Request<'a>>,
-    remedy: &str,
-) -> Option<String> {
+    sizes_in: MachineSource,
+) -> Option<Note> {
     // For each memory size in whole MB, the most milli-cores that come with it.
     let mut sizes: BTreeMap<u64, u64> = BTreeMap::new();
     let is_decimal = |bytes: u64| {
@@ -49,21 +49,11 @@ pub(crate) fn near_misses<'a>(
         Some((request, size))
     });
     let (first, size) = misses.next()?;
-    let others = match misses.count() {
-        0 => String::new(),
-        count => format!(", like {count} more"),
-    };
-    Some(format!(
-        "job {} asks for {:.1} GiB, and misses machines of {} GB only because a GB is 7 % smaller{others}; if the machines have GiB, {remedy}",
-        first.job,
-        first.bytes as f64 / f64::from(1 << 30),
-        size as f64 / 1e9,
-    ))
-}
-
-/// Returns the remedy for a table with this prefix.
-pub(crate) fn remedy_for(prefix: &str) -> String {
-    format!(
-        "write GiB or MiB in their table, or state the unit of bare numbers with --columns {prefix}ram=COLUMN:GiB"
-    )
+    Some(Note::NearMisses {
+        job: first.job.to_owned(),
+        gib: first.bytes as f64 / f64::from(1 << 30),
+        gb: size as f64 / 1e9,
+        other_job_count: misses.count(),
+        sizes_in,
+    })
 }

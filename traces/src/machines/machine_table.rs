@@ -5,16 +5,16 @@ use std::ops::Range;
 
 use cell::internal::expand_host_list;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::topic::Topic;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{Choice, Field, Opening, Schema};
 use traces_tables::records::Records;
 use traces_tables::rows::{items, plain, too_long};
+use warnings::Note;
 
 use crate::format::Reader;
 use crate::job_fields::{self, BESIDE_JOBS};
@@ -125,15 +125,13 @@ pub(crate) fn read(
         for node in nodes {
             add_node(&mut machines, node).map_err(|problem| reader.source.error(problem))?;
         }
-        reader.examiner.tell(
-            Topic::SplitNodes,
-            &file.label,
-            format!("its {node_count} nodes are read as {} machines", machines.len()),
-        );
+        reader
+            .examiner
+            .tell(&file.label, Note::NodesAsMachines { node_count, machine_count: machines.len() });
     } else {
         machines = read_rows(file, &choices(reader)?, defaults, &mut reader.examiner)?;
     }
-    reader.examiner.tell(Topic::Totals, &file.label, summary(&machines));
+    reader.examiner.tell(&file.label, summary(&machines));
     Ok(machines)
 }
 
@@ -155,7 +153,7 @@ pub(crate) fn read_rows(
             defaults.gpus_of_a_node
         }
         Err(_) if table.mapping.layout.is_some() => {
-            return Err(table.records.lacks("CPUS", &format!("; {}", listings::ADVICE)));
+            return Err(table.records.lacks("CPUS", &format!("; run `{}`", listings::COMMAND)));
         }
         Err(error) => return Err(error),
     };
@@ -163,11 +161,7 @@ pub(crate) fn read_rows(
     if table.mapping.layout.is_none() {
         table.report_likely_columns(examiner, |_| true);
     } else if !table.mapping.has(NAME) {
-        let doubt = format!(
-            "without NODELIST, a node counts once for each of its partitions; {}",
-            listings::ADVICE
-        );
-        examiner.tell(Topic::RepeatedNodes, &file.label, doubt);
+        examiner.tell(&file.label, Note::RepeatedNodes { command: listings::COMMAND.to_owned() });
     }
 
     let mut inventory = Inventory::default();
@@ -219,7 +213,7 @@ impl Inventory {
         if is_list && is_of_slurm && names.is_none() {
             return Err(wrong(
                 NAME,
-                &format!("is no list of nodes, or was cut off; {}", listings::ADVICE),
+                &format!("is no list of nodes, or was cut off; run `{}`", listings::COMMAND),
             ));
         }
         if names

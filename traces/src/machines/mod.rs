@@ -24,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::queue::PARTITION_PREFIX;
 use cell::{Capacity, Constraint, GPU_DEVICE_COUNT_MAX, Machine, Predicate, Strength};
 use traces_model::error::TraceError;
+use warnings::Note;
 
 use crate::source::Source;
 
@@ -177,7 +178,7 @@ pub(crate) fn gpus_of_a_node(count: u64) -> Result<u32, String> {
 }
 
 /// Says how many machines, cores, GiB and GPUs there are, without the machines that are yet to be rented.
-pub(crate) fn summary(machines: &[Machine]) -> String {
+pub(crate) fn summary(machines: &[Machine]) -> Note {
     let present: Vec<&Capacity> = machines
         .iter()
         .filter(|machine| !machine.terms().is_spare)
@@ -187,28 +188,13 @@ pub(crate) fn summary(machines: &[Machine]) -> String {
         let sum = present.iter().fold(0.0, |sum, size| sum + amount(size) as f64);
         (sum / unit * 10.0).round() / 10.0
     };
-    let counted = |count: f64, noun: &str| {
-        format!("{count} {noun}{}", if matches!(count, 1.0) { "" } else { "s" })
-    };
-    let mut summary = format!(
-        "in total {} with {}, {} and {}",
-        counted(present.len() as f64, "machine"),
-        match total(|size| size.cpu.0, 1e3) {
-            0.0 => "no stated cores".to_owned(),
-            cores => counted(cores, "core"),
-        },
-        match total(|size| size.ram.0, f64::from(1 << 30)) {
-            0.0 => "no stated memory".to_owned(),
-            gib => format!("{gib} GiB of memory"),
-        },
-        counted(total(|size| size.gpu_count.into(), 1.0), "GPU"),
-    );
     let types: BTreeSet<&str> = machines.iter().flat_map(gpu_types::of).collect();
-    if !types.is_empty() {
-        summary += &format!(" ({})", Vec::from_iter(types).join(", "));
+    Note::MachineTotals {
+        machine_count: present.len(),
+        cores: total(|size| size.cpu.0, 1e3),
+        gib: total(|size| size.ram.0, f64::from(1 << 30)),
+        gpus: total(|size| size.gpu_count.into(), 1.0),
+        gpu_types: types.into_iter().map(str::to_owned).collect(),
+        for_rent_count: machines.len() - present.len(),
     }
-    if machines.len() > present.len() {
-        summary += &format!(", and {} more for rent", machines.len() - present.len());
-    }
-    summary
 }

@@ -25,8 +25,9 @@ use std::path::Path;
 use cell::Cell;
 use traces_kube::Manifests;
 pub use traces_kube::{Spot, Tree, milli_quantity, whole_quantity};
-use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_tables::input::{self, InputFile, InputHash, Reach};
 
 use crate::trace::{Trace, Workload};
@@ -63,7 +64,8 @@ pub fn load_with_pod(cluster: &str, pod: &str, options: ReadOptions) -> Result<T
         read_folder(&input::path(pod), &mut examiner, &mut hash)?.into_probe(pod, &mut examiner)?;
     let manifests = read_folder(&input::path(cluster), &mut examiner, &mut hash)?;
     let cell = manifests.into_cell_with(probe, &mut examiner)?;
-    crate::trace::finish(&format!("manifests:{cluster}"), cell, Workload::All, examiner, hash)
+    let source = format!("manifests:{cluster}");
+    Ok(crate::trace::finish(&source, cell, Workload::All, examiner, hash)?.trace)
 }
 
 /// Returns the documents of a file, or of all files in and below a folder, each with the name of its file.

@@ -11,8 +11,8 @@
 //!
 //! Trap: the `multigpu` lists have no times.
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, HistoryOptions};
 use traces_model::submissions::{Run, Submission, Submissions};

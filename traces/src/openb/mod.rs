@@ -29,12 +29,12 @@ use cell::{
 use self::gpu::Models;
 pub(crate) use self::history::history;
 use crate::source::Lists;
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, InputHash};
 use traces_tables::table::{Header, Row, Table};
+use warnings::Note;
 
 use crate::format::Reader;
 use crate::machines::cluster::of_cluster;
@@ -99,11 +99,7 @@ pub(crate) fn cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>, T
     {
         machine.attributes.insert(GPU_MODEL.to_owned(), machine.machine_type().to_owned());
     }
-    reader.examiner.tell(
-        Topic::ReplacedMachines,
-        "--cluster",
-        "these machines replace those of the node list".to_owned(),
-    );
+    reader.examiner.tell_of_option("cluster", Note::ReplacedNodes);
     Ok(machines)
 }
 

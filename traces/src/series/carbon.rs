@@ -1,8 +1,8 @@
 //! The table of `--carbon`: which of its columns is the intensity, and in which unit.
 
 use cell::cost::Series;
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::history::History;
 use traces_tables::input::{self, InputFile};
 use traces_tables::mapped::units::Kind;
@@ -51,16 +51,11 @@ pub fn read_carbon(
         let samples = read_samples(&mut table, &[field], lacks_unit.then_some(UNIT), examiner)?;
         let peak = samples.rows.iter().map(|sample| sample.values[0]).fold(0.0, f64::max);
         let column = table.mapping.column_name(&table.records, field);
-        let of_unit = doubt_about_unit(column, peak)
-            .filter(|_| lacks_unit && !table.mapping.has(UNIT))
-            .map(|doubt| Warning::CarbonUnitAssumed {
-                file: file.label.to_string(),
-                column: column.to_owned(),
-                doubt,
-            });
+        let of_unit = doubt_about_unit(&file.label, column, peak)
+            .filter(|_| lacks_unit && !table.mapping.has(UNIT));
         let of_places = table
             .advice_about_places()
-            .map(|advice| Warning::TableDoubt { file: file.label.to_string(), advice });
+            .map(|note| Warning::TableDoubt { file: file.label.to_string(), note });
         Ok((samples, [of_unit, of_places]))
     })?;
 
@@ -121,19 +116,24 @@ fn names_intensity(column: &str) -> bool {
 }
 
 /// Says why a column without a unit may not be in grams per kWh.
-fn doubt_about_unit(column: &str, peak: f64) -> Option<String> {
+fn doubt_about_unit(file: &str, column: &str, peak: f64) -> Option<Warning> {
     let [least, most] = PLAUSIBLE_PEAKS;
-    let (reason, likely) = if column.contains('/') {
-        return Some(format!("because its unit is none of {}", Kind::Intensity.unit_names()));
-    } else if peak > 0.0 && !(least..=most).contains(&peak) {
-        (format!("its highest value is {peak}"), if peak < least { "kg/kWh" } else { "lb/MWh" })
+    let is_implausible = peak > 0.0 && !(least..=most).contains(&peak);
+    let likely_unit = if column.contains('/') {
+        None
+    } else if is_implausible {
+        Some(if peak < least { "kg/kWh" } else { "lb/MWh" })
     } else if words(column).iter().any(|word| word == "moer") {
-        ("WattTime gives a MOER in pounds per MWh".to_owned(), "lb/MWh")
+        Some("lb/MWh")
     } else {
         return None;
     };
-    let option = pasteable(column);
-    Some(format!(
-        "but {reason}; if its unit is {likely}, add --columns carbon.intensity={option}:{likely}"
-    ))
+    Some(Warning::CarbonUnitAssumed {
+        file: file.to_owned(),
+        column: column.to_owned(),
+        pasteable: pasteable(column),
+        likely_unit: likely_unit.map(str::to_owned),
+        implausible_peak: is_implausible.then_some(peak),
+        known_units: Kind::Intensity.unit_names().to_string(),
+    })
 }

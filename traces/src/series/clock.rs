@@ -76,12 +76,10 @@ pub(super) fn set(
     if first_us > coverage.trace_us.start {
         return Err(wrong(format!(
             "it begins after the trace: {}",
-            doubt.unwrap_or_else(|| coverage.periods())
+            doubt.map_or_else(|| coverage.periods(), |note| note.to_string())
         )));
     }
-    warnings.extend(
-        doubt.map(|doubt| Warning::TableDoubt { file: file.label.to_string(), advice: doubt }),
-    );
+    warnings.extend(doubt.map(|note| Warning::TableDoubt { file: file.label.to_string(), note }));
     samples.iter_mut().for_each(|sample| sample.time_us = sample.time_us.saturating_sub(origin_us));
     Ok(coverage)
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::cost::Series;
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_tables::mapped::{Choice, Table, listed, pasteable};

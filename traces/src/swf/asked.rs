@@ -1,13 +1,13 @@
 //! Memory and partitions, which constrain placement only if `--columns` names their fields.
 
 use cell::{Bytes, Machine};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
-use traces_model::topic::Topic;
+use traces_model::examiner::Examiner;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::Choice;
 use traces_tables::mapped::units::Kind;
 use traces_tables::rows::rounded;
+use warnings::Note;
 
 use super::{COLUMNS, Line, MEMORY, PARTITION};
 use crate::machines::Partitions;
@@ -96,16 +96,13 @@ impl Asked {
         examiner: &mut Examiner,
     ) {
         if self.memory.is_none() && lines.iter().any(|line| line.memory.is_some()) {
-            let said = "requested memory does not constrain placement; it does with --columns ram=10 and --cluster";
-            examiner.tell(Topic::MemoryIgnored, &file.label, said.to_owned());
+            examiner.tell(&file.label, Note::UnreadMemory);
         }
         let first = lines.iter().find_map(|line| line.partition.as_ref());
         let has_several =
             lines.iter().any(|line| line.partition.as_ref().is_some_and(|it| Some(it) != first));
         if self.partition.is_none() && first.is_some() && (has_several || is_declared) {
-            let said =
-                "the partitions are joined into one pool; --columns partition=16 keeps them apart";
-            examiner.tell(Topic::Partitions, &file.label, said.to_owned());
+            examiner.tell(&file.label, Note::JoinedPartitions);
         }
     }
 }

@@ -30,13 +30,13 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use cell::{Capacity, Job, Machine, MilliCpu, Priority, Resources, Unstated, UserId};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, Start, TaskNumber};
 use traces_model::place::Place;
 use traces_model::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
-use traces_model::topic::Topic;
+
 use traces_tables::input::{InputFile, Text};
 use traces_tables::table::{Header, Row, Table};
 
@@ -178,7 +178,7 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     machines.into_iter().for_each(|machine| log.submissions.add_machine(machine, 0));
     let mut history = log.submissions.finish(&source.given)?;
     let said = history.log.set_starts(log.starts, log.ran_count);
-    said.into_iter().for_each(|it| reader.examiner.tell(Topic::RecordedStarts, &file.label, it));
+    said.into_iter().for_each(|note| reader.examiner.tell(&file.label, note));
     history.gangs = true;
     history.nodes = nodes.into();
     history.requested_us = log.requested_us.into();

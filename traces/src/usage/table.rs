@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_model::place::Place;
-use traces_model::topic::Topic;
+
 use traces_model::usage::Usage;
 use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
 use traces_tables::input::{self, InputFile, InputHash};
@@ -91,7 +91,7 @@ pub fn read_usage(
             .advice_about_day_numbers(TIME)
             .filter(|_| look_like_day_numbers(first_us, last_us))
         {
-            examiner.tell(Topic::DoubtfulUnit, &file.label, advice);
+            examiner.tell(&file.label, advice);
         }
         let mut conflicts = Vec::new();
         let curves = subjects.into_curves(&file, &mut conflicts)?;
@@ -111,9 +111,7 @@ pub fn read_usage(
     hash.add(&history.sha256, &file);
     history.sha256 = hash.finish();
     history.usage = Some(Usage::of_curves(curves).into());
-    let mut of_trace = Examiner::of(std::mem::take(&mut history.doctor));
-    of_trace.absorb(examiner);
-    history.doctor = of_trace.finish();
+    history.examine(|of_trace| of_trace.absorb(examiner));
     Ok(())
 }
 

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 
 /// Stands between the items of a list in a text.
 pub const LIST_SEPARATOR: char = '\u{1f}';

@@ -142,7 +142,7 @@ impl Controller for HookTimer {
             warnings.push(Warning::ProposalsRefused {
                 hook: hook.to_owned(),
                 count: *count,
-                first: first.clone(),
+                first_refusal: first.clone(),
                 has_sizes: self.resize_pause_us.is_some(),
                 needs_priorities: *is_of_production,
             });

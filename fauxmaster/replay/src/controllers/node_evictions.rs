@@ -172,7 +172,7 @@ impl Controller for NodeEvictions {
     fn warnings(&self, _kernel: &Kernel<'_, '_>) -> Vec<Warning> {
         let warning = |Refused { count, first, .. }: &Refused| Warning::DrainsUnfinished {
             count: *count,
-            first: first.clone(),
+            first_refusal: first.clone(),
         };
         self.unfinished.iter().map(warning).collect()
     }

@@ -214,7 +214,7 @@ impl<'a, 'w> Engine<'a, 'w> {
 
         let mut failure = self.kernel.violation().map(str::to_owned).or(self.failure);
         if let Some(Refused { count, first, .. }) = self.mistakes {
-            let warning = Warning::CommandsRefused { count, first };
+            let warning = Warning::CommandsRefused { count, first_refusal: first };
             if self.kernel.setup().scenario.checks_invariants {
                 failure.get_or_insert(warning.to_string());
             } else {

@@ -29,8 +29,8 @@ use cell::kube::{
     TolerationOperator,
 };
 use cell::{Cell, Host, Job, JobKind, MachineId, Task, TaskState, UserId};
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 

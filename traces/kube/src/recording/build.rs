@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::internal::{RecordedSpec, Recording};
 use cell::kube::{Labels, LivePod, LiveSpec, Objects, Selector, Volume};
 use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState, UserId};
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::{Act, Arrival, Decision, History, Life, Outside, What};
 use traces_model::keys::{TaskKey, small};
-use traces_model::topic::Topic;
+use warnings::Note;
 
 use super::demand::{Demand, End, path};
 use super::log::Log;
@@ -69,14 +69,10 @@ pub(super) fn history(
     }
     let demands = Demand::all(log, &rows, examiner);
     let pod_count: usize = demands.iter().map(|demand| demand.stays.len()).sum();
+    let replacement_count = pod_count - demands.len();
     examiner.tell(
-        Topic::RecordedObjects,
         file,
-        format!(
-            "nodes: {}; pods: {pod_count}; pods that only replace victims: {}",
-            log.nodes.len(),
-            pod_count - demands.len()
-        ),
+        Note::RecordedObjects { node_count: log.nodes.len(), pod_count, replacement_count },
     );
 
     let in_borg = specs_in_borg(log, &LabelFacts::of(&rows.nodes))?;

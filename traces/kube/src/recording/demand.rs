@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cell::kube::Pod;
-use traces_model::doctor::Examiner;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::{Act, DecisionKind};
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use cell::internal::RecordedBudget;
 use cell::kube::{DisruptionBudget, Labels, Node, Volume};
 use jiff::Timestamp;
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
-use traces_model::topic::Topic;
+use warnings::Note;
 
 use super::lines::{Line, LineType, RECORDING_VERSION};
 use super::nodes::SKEW_US;
@@ -178,15 +178,8 @@ impl Log {
         if let Some(gap) = self.gap.take() {
             // The watch of pods may have gone on while that of another kind had failed.
             self.now_us = gap.time_us.max(self.begin_us).max(self.last_pod_us);
-            examiner.tell(
-                Topic::RecordingGap,
-                &gap.value.file,
-                format!(
-                    "the recording ends in a gap from {} s on, and is replayed up to {} s",
-                    gap.time_us / SECOND_US,
-                    self.now_us / SECOND_US
-                ),
-            );
+            let (begin_s, replayed_until_s) = (gap.time_us / SECOND_US, self.now_us / SECOND_US);
+            examiner.tell(&gap.value.file, Note::RecordingGap { begin_s, replayed_until_s });
         }
         if self.has_marks && !self.is_listed {
             Err("the recorder was stopped before it had listed the cluster")

@@ -20,8 +20,8 @@ pub mod pools;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_model::place::Place;

@@ -10,10 +10,9 @@ use cell::internal::{RecordedNode, Recording};
 use cell::kube::{Amounts, Node, Objects};
 use cell::{Host, Machine, MachineId, TaskState};
 use traces_model::catalogue::{self, Listed};
-use traces_model::doctor::Examiner;
 use traces_model::history::daemons::{Daemon, rename};
 use traces_model::history::{History, What};
-use traces_model::topic::Topic;
+use warnings::Note;
 
 use super::{NEVER, nodes};
 use crate::node::machine;
@@ -370,13 +369,6 @@ pub fn price_nodes(types: &[Listed], history: &mut History) -> Result<(), String
         terms.is_spare = false;
         machine.set_terms(terms);
     }
-    let mut examiner = Examiner::of(std::mem::take(&mut history.doctor));
-    examiner.tell(
-        Topic::ReplacedMachines,
-        "--catalogue",
-        "a recording keeps its own node types, and takes only their price, boot time and power"
-            .to_owned(),
-    );
-    history.doctor = examiner.finish();
+    history.examine(|examiner| examiner.tell_of_option("catalogue", Note::KeptNodeTypes));
     Ok(())
 }

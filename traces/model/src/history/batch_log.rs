@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cell::JobId;
 use cell::queue::{Rack, SlurmSettings};
 use serde::{Deserialize, Serialize};
+use warnings::Note;
 
 use crate::extra_columns::ExtraColumns;
 use crate::history::{Decision, DecisionKind, History};
@@ -146,18 +147,17 @@ impl BatchLog {
     /// Takes the starts of a log with so many jobs that ran, unless it lacks those of more than a tenth. Our choice.
     /// Returns what to tell the user if it has some and lacks others.
     #[doc(hidden)]
-    pub fn set_starts(&mut self, mut starts: Vec<Start>, ran_count: usize) -> Option<String> {
+    pub fn set_starts(&mut self, mut starts: Vec<Start>, ran_count: usize) -> Option<Note> {
         let (count, is_enough) = (starts.len(), starts.len() * 10 >= ran_count * 9);
         if is_enough {
             starts.sort_unstable_by_key(|it| it.job);
             self.starts = starts.into();
         }
-        let so = if is_enough {
-            "so they are not compared with the record"
-        } else {
-            "so the recorded schedule is not shown"
-        };
-        (1..ran_count).contains(&count).then(|| format!("{} of the {ran_count} jobs that ran have no start at or after their submission, {so}", ran_count - count))
+        (1..ran_count).contains(&count).then(|| Note::MissingStarts {
+            job_count: ran_count - count,
+            ran_count,
+            keeps_schedule: is_enough,
+        })
     }
 }
 

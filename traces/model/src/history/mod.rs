@@ -21,6 +21,8 @@ use cell::{Cell, JobId, MachineId, TaskId};
 use serde::{Deserialize, Serialize};
 
 use crate::doctor::Doctor;
+use crate::examiner::Examiner;
+use crate::extended_doctor::{ExtendedDoctor, Notes};
 pub use crate::history::batch_log::{BatchLog, JobTerms, ServiceRow, Start};
 use crate::keys::TaskKey;
 use crate::kinship::Kinship;
@@ -101,6 +103,8 @@ pub struct History {
     pub sha256: String,
     /// Number of each job's first task.
     first_numbers: Vec<TaskNumber>,
+    /// The notes behind the findings of `doctor`.
+    notes: Notes,
 }
 
 /// The life of a task, as far as the task itself decides about it.
@@ -280,8 +284,30 @@ impl History {
             holds_never_ran: false,
             generator: None,
             doctor: Doctor::default(),
+            notes: Notes::default(),
             sha256: String::new(),
         }
+    }
+
+    /// Returns the report on the trace with the values of its notes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn extended_doctor(&self) -> ExtendedDoctor {
+        ExtendedDoctor::new(self.doctor.clone(), self.notes.clone())
+    }
+
+    /// Replaces the report on the trace.
+    #[doc(hidden)]
+    pub fn set_doctor(&mut self, extended: ExtendedDoctor) {
+        (self.doctor, self.notes) = (extended.doctor, extended.notes);
+    }
+
+    /// Adds to the report on the trace.
+    #[doc(hidden)]
+    pub fn examine(&mut self, add: impl FnOnce(&mut Examiner)) {
+        let mut examiner = Examiner::of(self.extended_doctor());
+        add(&mut examiner);
+        self.set_doctor(examiner.finish());
     }
 
     /// Returns the number of each job's first task.

@@ -1,17 +1,18 @@
 //! Histories as the trace cache stores them. The encoding lasts as long as the readers' code.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cell::{Cell, CowChunks, CowVec, Job, Machine, MachineId};
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::doctor::{Doctor, Example, FileRows, Finding};
-use crate::finding::FindingKind;
+use crate::doctor::{Doctor, StoredDoctor};
+use crate::extended_doctor::Notes;
+
 use crate::history::{Act, BatchLog, Decision, Family, History, Life, Outside, TaskNumber};
 use crate::kinship::Kinship;
 use crate::usage::Usage;
@@ -44,6 +45,7 @@ pub struct StoredHistory {
     doctor: Doctor,
     sha256: String,
     first_numbers: Vec<TaskNumber>,
+    notes: Notes,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -133,38 +135,4 @@ fn jobs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CowChunks<Job>, D:
         }
     }
     deserializer.deserialize_seq(Jobs)
-}
-
-/// For `#[serde(with)]` on a [`Doctor`], whose own form leaves out empty fields, which only JSON can tell.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(remote = "Doctor")]
-pub struct StoredDoctor {
-    files: Vec<FileRows>,
-    #[serde(serialize_with = "store_findings", deserialize_with = "findings")]
-    findings: Vec<Finding>,
-    unread_kinds: BTreeMap<String, u64>,
-    unread_files: Vec<String>,
-}
-
-fn store_findings<S: Serializer>(findings: &[Finding], serializer: S) -> Result<S::Ok, S::Error> {
-    let fields = |Finding { kind, count, note, example }| (kind, count, note, example);
-    serializer.collect_seq(findings.iter().cloned().map(fields))
-}
-
-fn findings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Finding>, D::Error> {
-    let stored = Vec::<(FindingKind, u64, String, Example)>::deserialize(deserializer)?;
-    let finding =
-        |(kind, count, note, example)| Finding { kind, count, note: interned(note), example };
-    Ok(stored.into_iter().map(finding).collect())
-}
-
-/// Returns a note for the life of the process. All notes are literals of the readers, so there are few.
-fn interned(note: String) -> &'static str {
-    static NOTES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let mut notes = NOTES.lock().unwrap_or_else(PoisonError::into_inner);
-    notes.get(&*note).copied().unwrap_or_else(|| {
-        let note = &*note.leak();
-        notes.insert(note);
-        note
-    })
 }

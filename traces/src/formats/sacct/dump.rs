@@ -5,12 +5,12 @@
 
 use std::ops::Range;
 
-use traces_model::doctor::{Examiner, Tally};
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::{Examiner, Tally};
 use traces_model::finding::FindingKind;
-use traces_model::topic::Topic;
 use traces_tables::input::{InputFile, Text};
 use traces_tables::rows::{FIELD_BYTES_MAX, Rows, Value, plain, rounded};
+use warnings::Note;
 
 use super::columns::{self, Content};
 
@@ -529,8 +529,7 @@ impl Rows for Dump<'_> {
     fn report(&mut self, examiner: &mut Examiner) {
         let file = &self.file.label;
         if self.is_inferred {
-            let names = self.names.join("|");
-            examiner.tell_once(Topic::Columns, file, format!("there is no header, and the values show {names}; name others as in --columns user=column2"));
+            examiner.tell_once(file, Note::GuessedColumns { header: self.names.join("|") });
         }
         for (kind, note, tally) in [
             (FindingKind::TitleLine, FindingKind::TitleLine.note(), &mut self.titles),

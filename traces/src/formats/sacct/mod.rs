@@ -10,13 +10,13 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::Run;
-use traces_model::topic::Topic;
 use traces_tables::mapped::units::Kind;
 use traces_tables::rows::rounded;
+use warnings::{GpuColumn, Note};
 
 use crate::format::{Format, Probe};
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, components};
@@ -70,7 +70,7 @@ pub(crate) const PRESET: Preset = Preset {
     time_advice: Some(
         "; run sacct with --parsable2 and a --format that has Submit, Start, End and Elapsed",
     ),
-    gpu_advice: "sacct has GPUs in AllocTRES, and only if slurm.conf has AccountingStorageTRES=gres/gpu",
+    gpus_in: GpuColumn::AllocTres,
     ..Preset::PLAIN
 };
 const ALLOCATED: usize = 0;
@@ -211,8 +211,7 @@ fn gpus_in(list: &str, node_count: u32) -> Option<u64> {
 
 fn finish(jobs: &mut Jobs, examiner: &mut Examiner) {
     if !jobs.has_ids {
-        let said = "without JobID, steps cannot be told from jobs, and count as jobs unless sacct ran with --allocations";
-        examiner.tell(Topic::StepsAsJobs, &jobs.file, said.to_owned());
+        examiner.tell(&jobs.file, Note::StepsAsJobs);
     }
     drop_repeated(jobs, examiner);
     censor_running(jobs);

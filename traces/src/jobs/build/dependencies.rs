@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 
 use crate::jobs::read::Jobs;

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use traces_model::doctor::Examiner;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::{BatchLog, Start};
 use traces_model::speeds::{Profile, WorkUnit};
 use traces_model::submissions::Run;
-use traces_model::topic::Topic;
 
 use super::dependencies::Dependencies;
 use crate::jobs::read::{JobRow, Jobs};
@@ -61,6 +60,6 @@ pub(super) fn of(
         Some(Start::new(id(at), start_us - origin_us, waited_us))
     };
     let said = log.set_starts(ran().filter_map(start).collect(), ran().count());
-    said.into_iter().for_each(|it| examiner.tell(Topic::RecordedStarts, &jobs.file, it));
+    said.into_iter().for_each(|note| examiner.tell(&jobs.file, note));
     log
 }

@@ -10,11 +10,11 @@ mod shapes;
 mod tasks;
 
 use cell::Machine;
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::history::History;
 use traces_model::submissions::Submissions;
-use traces_model::topic::Topic;
+use warnings::Note;
 
 use self::selection::Selection;
 use self::shapes::Shapes;
@@ -84,8 +84,7 @@ fn set_clock(jobs: &Jobs, examiner: &mut Examiner) -> u64 {
     let origin =
         i64::try_from(origin_us).ok().and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
     if let Some(origin) = origin.filter(|_| origin_us > 0) {
-        let day = origin.strftime("%Y-%m-%d");
-        examiner.tell(Topic::Clock, &jobs.file, format!("the trace's clock begins at {day} 00:00"));
+        examiner.tell(&jobs.file, Note::Clock { date: origin.strftime("%Y-%m-%d").to_string() });
     }
     origin_us
 }

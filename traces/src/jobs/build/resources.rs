@@ -2,7 +2,7 @@
 
 use cell::{Machine, MilliCpu};
 use traces_model::error::TraceError;
-use traces_model::topic::Topic;
+use warnings::{MachineSource, Note};
 
 use crate::format::Reader;
 use crate::jobs::read::{JobRow, Jobs};
@@ -46,43 +46,34 @@ pub(super) fn compare(
         return Err(reader.source.error("its machines have neither CPUs nor GPUs"));
     }
 
-    let mut tell = |topic, note: String| reader.examiner.tell(topic, &jobs.file, note);
+    let mut tell = |note| reader.examiner.tell(&jobs.file, note);
     if !has.cpu {
         // Policies and metrics go by CPU first, so it stands in for the GPUs.
         for machine in machines.iter_mut() {
             machine.capacity.cpu = MilliCpu(u64::from(machine.capacity.gpu_count) * 1000);
         }
-        tell(
-            Topic::GpusAsCores,
-            "the machines state no CPUs, so each GPU counts as one core".into(),
-        );
+        tell(Note::GpusAsCores);
     }
     if !has.ram && jobs.rows.iter().any(|job| job.ram.is_some_and(|bytes| bytes > 0)) {
-        tell(
-            Topic::MemoryIgnored,
-            "the machines state no memory, so it does not constrain placement".into(),
-        );
+        tell(Note::MachinesWithoutMemory);
     }
     if has.gpu && jobs.rows.iter().all(|job| job.milli_gpu == 0) {
-        tell(
-            Topic::UnusedGpus,
-            format!("the machines have GPUs, but no job asks for one; {}", jobs.gpu_advice),
-        );
+        tell(Note::UnusedGpus { gpus_in: jobs.gpus_in });
     }
-    if let Some(warning) = near_misses(&reader.source.reading, machines, jobs) {
-        tell(Topic::NearMisses, warning);
+    if let Some(note) = near_misses(&reader.source.reading, machines, jobs) {
+        tell(note);
     }
     Ok(has)
 }
 
-/// Returns the warning about jobs that miss a machine only because a GB is less than a GiB.
-fn near_misses(reading: &Reading, machines: &[Machine], jobs: &Jobs) -> Option<String> {
-    let remedy = if reading.catalogue.is_some() {
-        gigabytes::remedy_for("catalogue.")
+/// Returns the note about jobs that miss a machine only because a GB is less than a GiB.
+fn near_misses(reading: &Reading, machines: &[Machine], jobs: &Jobs) -> Option<Note> {
+    let sizes_in = if reading.catalogue.is_some() {
+        MachineSource::Catalogue
     } else if reading.cluster.is_empty() {
-        gigabytes::remedy_for("machine.")
+        MachineSource::Table
     } else {
-        "write Gi in --cluster".to_owned()
+        MachineSource::Cluster
     };
     let requests = jobs.rows.iter().filter_map(|job| {
         let nodes = u64::from(job.nodes.max(1));
@@ -92,5 +83,5 @@ fn near_misses(reading: &Reading, machines: &[Machine], jobs: &Jobs) -> Option<S
             bytes: job.ram? / nodes,
         })
     });
-    gigabytes::near_misses(machines.iter(), requests, &remedy)
+    gigabytes::near_misses(machines.iter(), requests, sizes_in)
 }

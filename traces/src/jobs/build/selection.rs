@@ -1,9 +1,10 @@
 //! Decides which rows become jobs, and counts their tasks before any task is made.
 
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::submissions::{NEVER_STARTED, Run, Submissions};
+use warnings::Counted;
 
 use super::resources::Has;
 use super::shapes::{Shapes, is_gang};
@@ -13,10 +14,8 @@ use crate::jobs::rooms::Rooms;
 use crate::jobs::span::{CPU, Part};
 use crate::machines::Room;
 
-const NO_SUCH_GPUS: &str = "jobs that ask for a GPU type which none of their machines has, left out unless you add --columns gpu-type=-";
 const SPREAD: &str =
     "jobs that are too large for one GPU type's share of a node, and span such shares";
-const REDUCED: &str = "jobs that are too large for one GPU type's share of a node, and get only its cores and memory unless you add --columns gpu-type=-";
 const DIVIDED_EVENLY: &str = "jobs on parts of several nodes, whose cores are divided evenly although the recorded schedule may have differed";
 
 /// The rows that become jobs.
@@ -83,9 +82,11 @@ pub(super) fn select(
 fn report_without_room(jobs: &Jobs, job: &JobRow, examiner: &mut Examiner) {
     let kind = FindingKind::OrphanConstraint;
     match &job.gpu_type {
-        Some(name) => examiner.remark(kind, NO_SUCH_GPUS, &jobs.place(job), || {
-            format!("job {} for {}", job.name, quoted(name))
-        }),
+        Some(name) => {
+            examiner.remark(kind, Counted::UnknownGpuTypes.note(), &jobs.place(job), || {
+                format!("job {} for {}", job.name, quoted(name))
+            })
+        }
         None => jobs.remark(examiner, kind, "jobs of partitions without machines, left out", job),
     }
 }
@@ -133,7 +134,9 @@ fn report_division(
     }
     match adjustment {
         Some(Adjustment::Spread) => remark(FindingKind::SplitJob, SPREAD),
-        Some(Adjustment::Reduced) => remark(FindingKind::ClippedValue, REDUCED),
+        Some(Adjustment::Reduced) => {
+            remark(FindingKind::ClippedValue, Counted::ReducedToGpuType.note())
+        }
         None if Part::count_all(parts) > u64::from(job.nodes) => {
             remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
         }

@@ -8,12 +8,14 @@ use std::ops::Range;
 use cell::{Attributes, Cell, Machine, MachineId};
 use traces_kube::offered::{OfferedNode, Offering};
 use traces_model::catalogue::{Listed, price_of, set_machines};
-use traces_model::doctor::{Doctor, Examiner};
+use traces_model::doctor::Doctor;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
+use traces_model::extended_doctor::{ExtendedDoctor, Notes};
 use traces_model::history::{History, What};
-use traces_model::topic::Topic;
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::TableOptions;
+use warnings::{MachineSource, Note};
 
 use crate::machines;
 use crate::machines::gigabytes::{self, Request};
@@ -33,6 +35,7 @@ pub struct Catalogue {
     pub types: Vec<Listed>,
     /// What there is to say about the file.
     pub doctor: Doctor,
+    notes: Notes,
     sha256: String,
 }
 
@@ -56,19 +59,16 @@ impl Catalogue {
         let types = table::read(&file, options, &mut examiner)?;
         let mut hash = InputHash::default();
         hash.add("catalogue", &file);
-        Ok(Self { types, doctor: examiner.finish(), sha256: hash.finish() })
+        let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
+        Ok(Self { types, doctor, notes, sha256: hash.finish() })
     }
 
     /// Warns of a cell's jobs that miss a type only because a GB is less than a GiB. This is unstable.
     #[doc(hidden)]
     #[must_use]
-    pub fn size_warning(&self, cell: &Cell) -> Option<String> {
+    pub fn size_warning(&self, cell: &Cell) -> Option<Note> {
         let machines = self.types.iter().map(|listed| &listed.machine);
-        gigabytes::near_misses(
-            machines,
-            Request::all_of(cell),
-            &gigabytes::remedy_for("catalogue."),
-        )
+        gigabytes::near_misses(machines, Request::all_of(cell), MachineSource::Catalogue)
     }
 
     /// Returns the price of an hour of a cell's machines, if each has its own or is of a listed type.
@@ -131,21 +131,19 @@ impl Catalogue {
             .retain(|it| matches!(it.what, What::Submit(_) | What::Kill(_) | What::Update(..)));
         (history.absent, history.decisions, history.log.starts) = Default::default();
         keep_spare_out(history);
-        if let Some(warning) = self.size_warning(&history.cell) {
-            let mut examiner = Examiner::of(std::mem::take(&mut history.doctor));
-            examiner.tell(Topic::NearMisses, "--catalogue", warning);
-            history.doctor = examiner.finish();
+        if let Some(note) = self.size_warning(&history.cell) {
+            history.examine(|examiner| examiner.tell_of_option("catalogue", note));
         }
         Ok(())
     }
 
     /// Makes the file a part of a history's hash and notes.
     pub(crate) fn sign(self, history: &mut History) {
-        let (mut hash, mut examiner) =
-            (InputHash::default(), Examiner::of(std::mem::take(&mut history.doctor)));
+        let mut hash = InputHash::default();
         hash.add(&history.sha256, &InputFile::of("", self.sha256.as_bytes()));
-        examiner.absorb(Examiner::of(self.doctor));
-        (history.sha256, history.doctor) = (hash.finish(), examiner.finish());
+        history.sha256 = hash.finish();
+        let own = Examiner::of(ExtendedDoctor::new(self.doctor, self.notes));
+        history.examine(|examiner| examiner.absorb(own));
     }
 }
 

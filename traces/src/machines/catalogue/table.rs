@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
-use traces_model::topic::Topic;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::mapped::{Conflict, Opening, Schema, TableOptions};
 use traces_tables::records::Records;
+use warnings::Note;
 
 use super::{Listed, TYPE_COUNT_MAX, price_lists};
 use crate::machines;
@@ -120,7 +120,7 @@ pub(super) fn read(
         let problem = format!("the catalogue has none that can be had{}", examiner.why_no_rows());
         return Err(table.records.place().field("type", problem));
     }
-    examiner.tell(Topic::Totals, &file.label, summary(&types));
+    examiner.tell(&file.label, summary(&types));
     Ok(types)
 }
 
@@ -236,26 +236,18 @@ fn priced_types(
 }
 
 /// Says how many types there are, and the ranges of their sizes and prices.
-fn summary(types: &[Listed]) -> String {
+fn summary(types: &[Listed]) -> Note {
     let range = |scale: f64, amount: fn(&cell::Machine) -> f64| {
         let amounts =
             || types.iter().map(|listed| (amount(&listed.machine) * scale).round() / scale);
-        let (least, most) =
-            (amounts().fold(f64::INFINITY, f64::min), amounts().fold(0.0, f64::max));
-        if least < most { format!("{least} to {most}") } else { most.to_string() }
+        [amounts().fold(f64::INFINITY, f64::min), amounts().fold(0.0, f64::max)]
     };
-    let prices = match types[0].machine.terms().price {
-        Some(_) => {
-            format!("for {} per hour", range(1e4, |machine| machine.terms().price.unwrap_or(0.0)))
-        }
-        None => "without prices".to_owned(),
-    };
-    format!(
-        "in total {} {} with {} cores, {} GiB of memory and {} GPUs, {prices}",
-        types.len(),
-        if types.len() == 1 { "type" } else { "types" },
-        range(1e3, |machine| machine.capacity.cpu.0 as f64 / 1e3),
-        range(10.0, |machine| machine.capacity.ram.0 as f64 / f64::from(1 << 30)),
-        range(1.0, |machine| machine.capacity.gpu_count.into()),
-    )
+    let has_prices = types[0].machine.terms().price.is_some();
+    Note::CatalogueTotals {
+        type_count: types.len(),
+        cores: range(1e3, |machine| machine.capacity.cpu.0 as f64 / 1e3),
+        gib: range(10.0, |machine| machine.capacity.ram.0 as f64 / f64::from(1 << 30)),
+        gpus: range(1.0, |machine| machine.capacity.gpu_count.into()),
+        prices: has_prices.then(|| range(1e4, |machine| machine.terms().price.unwrap_or(0.0))),
+    }
 }

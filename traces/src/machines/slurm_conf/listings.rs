@@ -2,19 +2,20 @@
 //!
 //! Source: sinfo(1), scontrol(1).
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::KnownLayout;
 use traces_tables::mapped::mapping::Mapping;
 use traces_tables::records::{Converted, ConvertedRow, Records};
 use traces_tables::rows::Rows;
+use warnings::Counted;
 
 use crate::machines::gres;
 use crate::machines::machine_table::{CPU, GRES, NAME, PARTITION, RAM};
 
-pub(crate) const ADVICE: &str = "run `sinfo --Node --format='%N|%R|%c|%m|%G|%f'`";
+pub(crate) const COMMAND: &str = "sinfo --Node --format='%N|%R|%c|%m|%G|%f'";
 
 const DEFAULTS: &[&str] = &["name=NODELIST", "name=HOSTNAMES", "ram=MEMORY:MiB"];
 pub(crate) const LAYOUTS: [KnownLayout; 3] = [
@@ -87,7 +88,7 @@ pub(crate) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
         && text.contains("\"meta\"")
         && ["\"Slurm\"", "\"slurm\""].iter().any(|key| text.contains(key))
     {
-        let problem = format!("Slurm's nodes are not read from JSON: {ADVICE}");
+        let problem = format!("Slurm's nodes are not read from JSON: run `{COMMAND}`");
         return Err(TraceError::Unreadable { file: file.label.to_string(), problem });
     }
     Ok(of_sinfo(file, &text))
@@ -184,7 +185,7 @@ fn of_sinfo(file: &InputFile, text: &str) -> Option<Box<dyn Rows>> {
                 .is_some_and(|surplus| ends_with_free_text || surplus.concat().is_empty());
             if !is_whole {
                 let problem = format!(
-                    "the row has {} fields instead of {}; {ADVICE}",
+                    "the row has {} fields instead of {}; run `{COMMAND}`",
                     fields.len(),
                     all.len()
                 );
@@ -209,7 +210,7 @@ pub(crate) fn check_row(
         return Err(mapping.error(
             records,
             field,
-            &format!("stands for nodes of several sizes; {ADVICE}"),
+            &format!("stands for nodes of several sizes; run `{COMMAND}`"),
         ));
     }
     let mut remark = |kind, rows, field| {
@@ -233,7 +234,7 @@ pub(crate) fn check_row(
 
     for (is_so, field, rows) in [
         (is_long_format && text(RAM).len() == 6, RAM, CUT_MEMORY),
-        (text(RAM) == "1", RAM, UNSTATED_MEMORY),
+        (text(RAM) == "1", RAM, Counted::UnstatedMemory.note()),
         (gres::gpus(&text(GRES)).any(|item| item.stated_count.is_none()), GRES, CUT_GRES),
     ] {
         if is_so {
@@ -244,7 +245,6 @@ pub(crate) fn check_row(
 }
 
 const CUT_MEMORY: &str = "nodes whose memory `sinfo --long` may have cut to six digits, which `sinfo --format` does not do";
-const UNSTATED_MEMORY: &str =
-    "nodes with Slurm's default memory of 1 MiB, which --columns machine.ram=- ignores";
+
 const CUT_GRES: &str =
     "nodes whose GRES has no count and may be cut off, taken to have one such GPU";

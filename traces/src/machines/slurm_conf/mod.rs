@@ -17,9 +17,9 @@ use cell::Machine;
 use cell::queue::SlurmSettings;
 use traces_model::error::TraceError;
 use traces_model::place::Place;
-use traces_model::topic::Topic;
 use traces_tables::input::{self, InputFile};
 use traces_tables::rows::{FIELD_BYTES_MAX, too_long};
+use warnings::Note;
 
 use self::nodes::Nodes;
 use crate::format::Reader;
@@ -48,10 +48,6 @@ const OF_SCHEDULING: [&str; 14] = [
     "completewait",
     "downnodes",
 ];
-
-/// Slurm divides a user's rank by the number of all user associations. Source: `fair_tree.c`.
-const ONLY_ACTIVE_USERS: &str = "--queue slurm knows only the users in the log, while Fair Tree also ranks idle users; \
-    if the site has many of those, fair share weighs more against age and size here than it did there";
 
 /// Keys with their values, as they are written.
 type Pairs = Vec<(String, String)>;
@@ -84,11 +80,7 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
             &machine_table::Defaults::default(),
             &mut reader.examiner,
         )?;
-        reader.examiner.tell(
-            Topic::SlurmSettings,
-            name,
-            "it lists only nodes, so Slurm's default settings apply".to_owned(),
-        );
+        reader.examiner.tell(name, Note::DefaultSlurmSettings);
     } else {
         reader.slurm_nodes = conf.read_nodes(reader, &path, &file, name)?;
     }
@@ -97,30 +89,28 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
         (settings.age_weight, settings.fair_share_weight, settings.size_weight) = (0, 0, 0);
     }
     settings.backfill_every_ms.take_if(|_| conf.has_no_backfilling);
-    let backfilling = settings.backfill_every_ms.map_or("no backfilling".to_owned(), |ms| {
-        format!("backfilling every {} s for {} jobs", ms / 1000, settings.depth)
-    });
-    let SlurmSettings { age_weight, fair_share_weight, size_weight, .. } = settings;
-    let weights = format!("age {age_weight}, fair share {fair_share_weight}, size {size_weight}");
+    let SlurmSettings { age_weight, fair_share_weight, size_weight, depth, .. } = settings;
+    let backfill_every_s = settings.backfill_every_ms.map(|ms| ms / 1000);
     reader.examiner.tell(
-        Topic::SlurmSettings,
         name,
-        format!("--queue slurm takes the weights {weights}, and {backfilling}"),
+        Note::SlurmSettings {
+            age_weight,
+            fair_share_weight,
+            size_weight,
+            backfill_every_s,
+            backfill_depth: depth,
+        },
     );
     if fair_share_weight > 0 {
-        reader.examiner.tell(Topic::SlurmSettings, name, ONLY_ACTIVE_USERS.to_owned());
+        reader.examiner.tell(name, Note::OnlyActiveUsers);
     }
-    for (what, names) in [
-        ("ignored, though they bear on scheduling", conf.ignored),
-        ("unread parameters", conf.unread),
-    ] {
-        if !names.is_empty() {
-            reader.examiner.tell(
-                Topic::UnreadSlurmSettings,
-                name,
-                format!("{what}: {}", Vec::from_iter(names).join(", ")),
-            );
-        }
+    if !conf.ignored.is_empty() {
+        let parameters = conf.ignored.into_iter().collect();
+        reader.examiner.tell(name, Note::IgnoredSlurmParameters { parameters });
+    }
+    if !conf.unread.is_empty() {
+        let parameters = conf.unread.into_iter().collect();
+        reader.examiner.tell(name, Note::UnreadSlurmParameters { parameters });
     }
     Ok(Some(settings))
 }
@@ -130,20 +120,12 @@ pub(crate) fn nodes_of(
     reader: &mut Reader<'_>,
     file: &InputFile,
 ) -> Result<Vec<Machine>, TraceError> {
-    reader.examiner.tell(
-        Topic::UnreadSlurmSettings,
-        &file.label,
-        "only its nodes are read; --slurm-conf also reads its settings".to_owned(),
-    );
+    reader.examiner.tell(&file.label, Note::UnreadSlurmSettings);
     let mut conf = Conf::default();
     let nodes = conf.read_nodes(reader, Path::new(&*file.label), file, &file.label)?;
     let ignored = Vec::from_iter(conf.ignored_of_nodes);
     if !ignored.is_empty() {
-        reader.examiner.tell(
-            Topic::UnreadSlurmSettings,
-            &file.label,
-            format!("ignored keys of nodes: {}", ignored.join(", ")),
-        );
+        reader.examiner.tell(&file.label, Note::IgnoredNodeKeys { keys: ignored });
     }
     Ok(nodes)
 }
@@ -152,11 +134,7 @@ pub(crate) fn nodes_of(
 pub(crate) fn tell_unused_nodes(reader: &mut Reader<'_>) {
     if let (Some(name), false) = (&reader.source.reading.slurm_conf, reader.slurm_nodes.is_empty())
     {
-        reader.examiner.tell(
-            Topic::UnreadSlurmSettings,
-            name,
-            "its nodes are not read, because the trace has its own".into(),
-        );
+        reader.examiner.tell(name, Note::UnreadSlurmNodes);
     }
 }
 
@@ -218,10 +196,7 @@ impl Conf {
         self.ignored_of_nodes = std::mem::take(&mut self.nodes.ignored_keys);
         let (nodes, unused_count) = std::mem::take(&mut self.nodes).finish()?;
         if unused_count > 0 {
-            let note = format!(
-                "{unused_count} of its nodes are left out: they are in no partition, or not up"
-            );
-            reader.examiner.tell(Topic::NodesLeftOut, name, note);
+            reader.examiner.tell(name, Note::NodesLeftOut { node_count: unused_count });
         }
         Ok(nodes)
     }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use flate2::read::{GzDecoder, MultiGzDecoder};
 use traces_model::error::{TraceError, one_line};
+use warnings::Note;
 
 use super::packing::Packing;
 use super::{foreign, label, unreadable, watch, workbook};
@@ -99,7 +100,7 @@ impl InputFile {
     }
 
     /// Says which part of the file is its text, if it has several.
-    pub fn choice(&self) -> Option<String> {
+    pub fn choice(&self) -> Option<Note> {
         workbook::choice(&self.bytes)
     }
 

@@ -8,8 +8,8 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use traces_model::doctor::Examiner;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 
@@ -166,7 +166,7 @@ mod tests {
         let folder = folder_with(files);
         let mut examiner = Examiner::new(ReadOptions::default());
         let found = documents(folder.path(), reach, &mut examiner).unwrap();
-        let mut doctor = examiner.finish();
+        let mut doctor = examiner.finish().doctor;
         for file in &mut doctor.unread_files {
             *file = file.replace(&format!("{}/", folder.path().display()), "");
         }

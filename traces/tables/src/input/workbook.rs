@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::io::{self, Cursor, Read};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
-use traces_model::error::quoted;
+use warnings::Note;
 use zip::ZipArchive;
 
 use super::packing::unsupported;
@@ -72,10 +72,10 @@ pub(super) fn sheet_names(bytes: &[u8]) -> Vec<String> {
 }
 
 /// Says that the first sheet is read, if a file is a workbook of several.
-pub(super) fn choice(bytes: &[u8]) -> Option<String> {
-    let names: Vec<String> = sheet_names(bytes).iter().map(|it| quoted(it)).collect();
-    let (first, others) = names.split_first().filter(|it| !it.1.is_empty())?;
-    Some(format!("the sheet {first} is read, and not {}", others.join(", ")))
+pub(super) fn choice(bytes: &[u8]) -> Option<Note> {
+    let names = sheet_names(bytes);
+    let (first, others) = names.split_first().filter(|(_, others)| !others.is_empty())?;
+    Some(Note::Sheet { sheet: first.clone(), other_sheets: others.to_vec() })
 }
 
 /// Converts the named sheet, or else the first visible one that is not empty.
@@ -184,6 +184,9 @@ mod tests {
         ]);
         let csv = String::from_utf8(as_csv(&bytes, None).unwrap()).unwrap();
         assert_eq!(csv, ",,\n\"a \"\"b\"\"\",,0.5\n2025-03-01T09:00:00.000,30:00:00.000,\n");
-        assert_eq!(choice(&bytes).unwrap(), r#"the sheet "jobs" is read, and not "more""#);
+        assert_eq!(
+            choice(&bytes).unwrap().to_string(),
+            r#"the sheet "jobs" is read, and not "more""#
+        );
     }
 }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::doctor::ReadOptions;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::place::Place;
-use traces_model::topic::Topic;
+use warnings::Note;
 
 use super::Table;
 use super::schema::words;
@@ -102,19 +103,16 @@ impl Table<'_> {
         names
     }
 
-    fn advice_for(&self, field: usize) -> Option<String> {
+    fn advice_for(&self, field: usize) -> Option<Note> {
         let columns = self.likely_columns(field);
         let (column, others) = columns.split_first()?;
-        let name = self.mapping.option_name(field);
         let unit = if ["hour", "hours"].contains(&&*plain(column)) { ":h" } else { "" };
-        let others = match others {
-            [] => String::new(),
-            _ => format!(" (or take {})", listed(others.iter().copied().take(3))),
-        };
-        let (shown, option) = (quoted(column), pasteable(column));
-        Some(format!(
-            "the unread column {shown} looks like `{name}`: to read it, add --columns {name}={option}{unit}{others}"
-        ))
+        Some(Note::LikelyColumn {
+            column: (*column).clone(),
+            field: self.mapping.option_name(field),
+            choice: pasteable(column) + unit,
+            other_columns: others.iter().copied().take(3).cloned().collect(),
+        })
     }
 
     /// Returns the error for a missing field.
@@ -122,7 +120,8 @@ impl Table<'_> {
         let schema = self.opening.schema;
         let general =
             || format!("name it with --columns {}=COLUMN", self.mapping.option_name(field));
-        let mut advice = format!("; {}", self.advice_for(field).unwrap_or_else(general));
+        let mut advice =
+            format!("; {}", self.advice_for(field).map_or_else(general, |note| note.to_string()));
         if let Some(sheet) = &self.sheet {
             advice = format!(
                 " in the sheet {}{advice}, or choose a sheet with --columns {}sheet=NAME",
@@ -142,7 +141,7 @@ impl Table<'_> {
         let fields = 0..self.opening.schema.fields.len();
         for field in fields.filter(|&field| self.mapping.is_open(field) && is_missed(field)) {
             if let Some(advice) = self.advice_for(field) {
-                examiner.tell_once(Topic::LikelyColumn, &self.records.file.label, advice);
+                examiner.tell_once(&self.records.file.label, advice);
             }
         }
     }
@@ -190,7 +189,7 @@ impl Table<'_> {
     }
 
     /// Returns the advice to choose between two rows, if an unread column of text tells them apart.
-    fn advice_to_choose(&self, lines: [u64; 2]) -> Option<String> {
+    fn advice_to_choose(&self, lines: [u64; 2]) -> Option<Note> {
         let mut table = self.reopen().ok()?;
         let unread = table.records.want_unread();
         let surveys = table.survey(unread, &lines);
@@ -205,19 +204,19 @@ impl Table<'_> {
         Some(self.advice_to_keep(best, best.conflicting.first()?))
     }
 
-    fn advice_to_keep(&self, survey: &Survey, value: &str) -> String {
+    fn advice_to_keep(&self, survey: &Survey, value: &str) -> Note {
         let name = &self.records.rows.names()[survey.column];
         let choice =
             format!("{}where={}:{}", self.opening.schema.prefix, pasteable(name), pasteable(value));
-        format!(
-            "the column {} has the values {}; to choose one, add --columns {choice}",
-            quoted(name),
-            listed(&survey.values)
-        )
+        Note::SeveralValues {
+            column: name.clone(),
+            values: survey.values.iter().cloned().collect(),
+            choice,
+        }
     }
 
     /// Returns the advice to choose a place, if an unread column such as `zone` names several.
-    pub fn advice_about_places(&self) -> Option<String> {
+    pub fn advice_about_places(&self) -> Option<Note> {
         let names = self.records.rows.names();
         let places: Vec<usize> = self
             .records
@@ -234,15 +233,13 @@ impl Table<'_> {
     }
 
     /// Returns the advice for times that may be a spreadsheet's day numbers, unless their unit is stated.
-    pub fn advice_about_day_numbers(&self, field: usize) -> Option<String> {
-        let (name, column) =
-            (self.mapping.option_name(field), self.mapping.column_name(&self.records, field));
-        let doubt = "are read as seconds, but look like a spreadsheet's day numbers";
-        let advice = format!(
-            "the times of `{column}` {doubt}; for those, add --columns {name}={}:serial",
-            pasteable(column)
-        );
-        self.mapping.lacks_unit(field).then_some(advice)
+    pub fn advice_about_day_numbers(&self, field: usize) -> Option<Note> {
+        let column = self.mapping.column_name(&self.records, field);
+        self.mapping.lacks_unit(field).then(|| Note::DayNumbers {
+            column: column.to_owned(),
+            field: self.mapping.option_name(field),
+            pasteable: pasteable(column),
+        })
     }
 
     /// Deals with rows that contradict earlier ones, which the reader has not taken. If the user has to choose, for example a

@@ -2,8 +2,9 @@
 
 use std::cmp::Ordering;
 
-use traces_model::doctor::{Examiner, ReadOptions};
+use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 
 use super::units::DateOrder;

@@ -22,12 +22,12 @@ pub use self::advice::{Conflict, listed, look_like_day_numbers, pasteable};
 pub use self::choice::TableOptions;
 pub use self::choice::{Choice, SIDE_TABLES};
 pub use self::date_order::{needs_order, with_date_order};
-use traces_model::topic::Topic;
+use warnings::{Counted, Note};
 
 use self::mapping::Mapping;
 pub use self::schema::{Field, KnownLayout, Schema, is_known, words};
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 
 use self::totals::Totals;
@@ -41,9 +41,6 @@ pub type OwnRows = for<'a> fn(&'a InputFile) -> Result<Option<Box<dyn Rows + 'a>
 
 /// Most sheets of a workbook that are searched for a table. Our own limit.
 const SHEET_COUNT_MAX: usize = 50;
-
-/// The note about rows that the user chose to leave out.
-pub const EXCLUDED_ROWS: &str = "rows that `where` in --columns excludes";
 
 /// All that decides how a table is opened.
 #[derive(Clone, Copy)]
@@ -233,15 +230,13 @@ impl<'a> Table<'a> {
             let others: Vec<String> =
                 file.sheets().into_iter().filter(|other| other != sheet).collect();
             if !others.is_empty() {
-                let others = listed(&others);
                 examiner.tell_once(
-                    Topic::Sheet,
                     &file.label,
-                    format!("the sheet {} is read, and not {others}", quoted(sheet)),
+                    Note::Sheet { sheet: sheet.clone(), other_sheets: others },
                 );
             }
         }
-        examiner.tell_once(Topic::Columns, &file.label, format!("columns {columns}"));
+        examiner.tell_once(&file.label, Note::Columns { columns: columns.to_owned() });
         self.records.report_unread(examiner);
     }
 
@@ -269,15 +264,11 @@ impl<'a> Table<'a> {
                 Ok(())
             };
             if std::mem::take(&mut is_at_units) {
-                examiner.tell_once(
-                    Topic::RowOfUnits,
-                    &records.file.label,
-                    "the row below the header is read as the columns' units".to_owned(),
-                );
+                examiner.tell_once(&records.file.label, Note::RowOfUnits);
                 return Ok(());
             }
             if let Some(filter) = filters.iter().find(|filter| !filter.keeps(records)) {
-                return leave_out(examiner, EXCLUDED_ROWS, filter.column);
+                return leave_out(examiner, Counted::ExcludedRows.note(), filter.column);
             }
             has_kept_row = true;
             let leave_out_total = |examiner: &mut Examiner| {

@@ -16,8 +16,8 @@ use crate::rows::{FIELD_BYTES_MAX, Layout, Rows, Value, plain, rounded, too_long
 
 pub use self::converted::{Converted, ConvertedRow};
 pub use self::json::parse as parse_json;
-use traces_model::doctor::Examiner;
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::Examiner;
 use traces_model::place::Place;
 
 use crate::input::InputFile;

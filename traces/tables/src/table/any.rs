@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 
-use traces_model::doctor::{Examiner, Tally};
 use traces_model::error::{TraceError, quoted};
+use traces_model::examiner::{Examiner, Tally};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 

@@ -241,7 +241,7 @@ impl Controller for Provisioning {
             warnings.push(Warning::OrdersRefused {
                 hook: hook.to_owned(),
                 count: *count,
-                first: first.clone(),
+                first_refusal: first.clone(),
             });
         }
         let is_abandoned = |task: &Task| task.is_waiting() && task.is_abandoned;

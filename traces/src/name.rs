@@ -1,0 +1,156 @@
+//! The parsed name of a trace, as the other crates keep it.
+
+use std::fmt;
+use std::sync::OnceLock;
+
+use traces_model::doctor::ReadOptions;
+use traces_model::error::TraceError;
+use traces_model::history::{History, HistoryOptions};
+use traces_tables::mapped::TableOptions;
+
+use crate::google_2011::Spool;
+use crate::load::load_source;
+use crate::over_time::read_history;
+use crate::reading::{MachineForm, Reading};
+use crate::recognise::{resolve, with_whole_path};
+use crate::source::Source;
+use crate::streamed::spool_source;
+use crate::trace::ExtendedTrace;
+use crate::traits::{Traits, source_has_rows, traits_of};
+
+/// The name of a trace with its options, parsed.
+///
+/// Options, results and the released functions have a name as text. Code that gets such a text makes a `TraceName` of
+/// it once, and then asks that instead of the text.
+#[derive(Clone)]
+pub struct TraceName {
+    source: Source,
+    /// Finding the traits may open the trace's files.
+    traits: OnceLock<Traits>,
+}
+
+impl TraceName {
+    /// Parses a name. Whether it names a trace shows when the trace is read.
+    #[must_use]
+    pub fn new(text: &str) -> Self {
+        Self { source: with_whole_path(Source::new(text)), traits: OnceLock::new() }
+    }
+
+    /// Returns the name without its options, as it is written.
+    #[must_use]
+    pub fn without_options(&self) -> &str {
+        self.source.written_name()
+    }
+
+    /// Returns the options.
+    #[must_use]
+    pub const fn options(&self) -> &Reading {
+        &self.source.written_options
+    }
+
+    /// Returns the same name with other options.
+    #[must_use]
+    pub fn with_reading(&self, change: impl FnOnce(&mut Reading)) -> Self {
+        Self { source: self.source.with_reading(change), traits: OnceLock::new() }
+    }
+
+    /// Returns what [`traits`](crate::traits()) does.
+    #[must_use]
+    pub fn traits(&self) -> Traits {
+        *self.traits.get_or_init(|| {
+            resolve(self.source.clone()).map(|source| traits_of(&source)).unwrap_or_default()
+        })
+    }
+
+    /// Returns what [`has_rows`](crate::has_rows) does.
+    #[must_use]
+    pub fn has_rows(&self) -> bool {
+        source_has_rows(&self.source)
+    }
+
+    /// Returns how the tables beside the trace are read, by the `--columns` in the name.
+    #[must_use]
+    pub fn table_options(&self, read: ReadOptions) -> TableOptions {
+        self.source.table_options(read)
+    }
+
+    /// Does the same as [`load`](crate::load()), and keeps the values of the notes.
+    ///
+    /// # Errors
+    /// As that does.
+    pub fn load(&self, options: ReadOptions) -> Result<ExtendedTrace, TraceError> {
+        load_source(self.source.clone(), options)
+    }
+
+    /// Does the same as [`history`](crate::history()).
+    ///
+    /// # Errors
+    /// As that does.
+    pub fn history(&self, options: ReadOptions, of: HistoryOptions) -> Result<History, TraceError> {
+        read_history(self.source.clone(), options, of, MachineForm::Complete)
+    }
+
+    /// Does the same as [`pooled_history`](crate::pooled_history).
+    ///
+    /// # Errors
+    /// As that does.
+    pub fn pooled_history(
+        &self,
+        options: ReadOptions,
+        of: HistoryOptions,
+    ) -> Result<History, TraceError> {
+        read_history(self.source.clone(), options, of, MachineForm::Pooled)
+    }
+
+    /// Does the same as [`Self::history`], but leaves a catalogue's spare machines bare unless the workload needs their
+    /// attributes.
+    ///
+    /// The caller has to read attributes through [`History::machine_model`], or to call [`History::complete_machines`] first.
+    ///
+    /// # Errors
+    /// As [`Self::history`].
+    pub fn bare_history(
+        &self,
+        options: ReadOptions,
+        of: HistoryOptions,
+    ) -> Result<History, TraceError> {
+        let mut history = read_history(self.source.clone(), options, of, MachineForm::Bare)?;
+        if history.needs_attributes() {
+            history.complete_machines();
+        }
+        Ok(history)
+    }
+
+    /// Does the same as [`spool`](crate::spool()).
+    ///
+    /// # Errors
+    /// As that does.
+    pub fn spool(
+        &self,
+        options: ReadOptions,
+        of: HistoryOptions,
+    ) -> Result<Option<(Spool, History)>, TraceError> {
+        spool_source(&self.source, options, of)
+    }
+}
+
+/// Writes the name with its options.
+impl fmt::Display for TraceName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.source.given)
+    }
+}
+
+impl fmt::Debug for TraceName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.source.given.fmt(f)
+    }
+}
+
+impl PartialEq for TraceName {
+    fn eq(&self, other: &Self) -> bool {
+        self.source.given == other.source.given
+    }
+}
+
+impl Eq for TraceName {}
