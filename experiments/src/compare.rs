@@ -209,10 +209,10 @@ impl Repeatable for Laboratory<Trace> {
         &self,
         runner: &Runs<'_>,
         progress: &(dyn Fn(Progress<'_>) + Sync),
-        _: &StoredResults,
+        stored: &StoredResults,
     ) -> anyhow::Result<Contents> {
         let run = self.compare(runner, Watch::progress(progress))?;
-        Ok(crate::output::contents(&Results::of(&run)))
+        Ok(crate::output::contents(&Results::of(&run), stored.coded(&self.trace.doctor)))
     }
 }
 

@@ -5,11 +5,12 @@
 
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+use traces::Doctor;
 
 use crate::chart::ENDINGS;
 use crate::fill::{BIN_COUNT, CDF_STEPS};
 use crate::plot::{Charts, Figure, FigureKind, compare};
-use crate::report::{Contents, NamedTable};
+use crate::report::{Contents, NamedTable, with_note_codes};
 use crate::results::{Pair, Results, RowResult, SweepPoint, Table};
 use crate::run::{RowRun, Run};
 
@@ -80,13 +81,13 @@ pub fn names() -> Vec<String> {
 }
 
 /// Returns the data, charts and tables of a comparison.
-pub(crate) fn contents(results: &Results) -> Contents {
+pub(crate) fn contents(results: &Results, doctor: Option<&Doctor>) -> Contents {
     let tables = results.tables.iter().map(|table| NamedTable {
         name: format!("machines-{}", table.kind.name()),
         table: compare::table(table),
     });
     Contents {
-        data: data(results),
+        data: data(results, doctor),
         charts: Charts::of(results),
         tables: tables.collect(),
         attachments: Vec::new(),
@@ -101,12 +102,12 @@ pub(crate) fn svgs(figures: &[Figure]) -> impl Iterator<Item = Output> {
 /// Makes the files that are the same, byte for byte, on every run with the same flags.
 #[must_use]
 pub fn deterministic(results: &Results, figures: &[Figure]) -> Vec<Output> {
-    data(results).into_iter().chain(svgs(figures)).collect()
+    data(results, None).into_iter().chain(svgs(figures)).collect()
 }
 
-fn data(results: &Results) -> Vec<Output> {
+fn data(results: &Results, doctor: Option<&Doctor>) -> Vec<Output> {
     vec![
-        Output::fixed(RESULTS_JSON, json(results)),
+        Output::fixed(RESULTS_JSON, json(&with_note_codes(results, doctor))),
         Output::fixed(RESULTS_CSV, csv(&results_rows(results))),
         Output::fixed(UTILISATION_CSV, csv(&utilisation_rows(results))),
         Output::fixed(FREE_CSV, csv(&free_rows(results))),

@@ -214,10 +214,10 @@ impl Repeatable for Inflations<Trace> {
         &self,
         runner: &Runner<'_>,
         progress: &(dyn Fn(Progress<'_>) + Sync),
-        _: &StoredResults,
+        stored: &StoredResults,
     ) -> anyhow::Result<Contents> {
         let run = self.all(runner, progress)?;
-        Ok(output::contents(&run, &GpuResults::of(&run)))
+        Ok(output::contents(&run, &GpuResults::of(&run), stored.coded(&self.trace.doctor)))
     }
 }
 

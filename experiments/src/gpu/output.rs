@@ -1,6 +1,7 @@
 //! Files of the GPU experiment that are the same, byte for byte, on every run with the same flags.
 
 use serde::Serialize;
+use traces::Doctor;
 
 use super::GpuRun;
 use super::results::{GpuResults, Over};
@@ -8,7 +9,7 @@ use crate::chart::table::Table;
 use crate::number::{percent, rounded};
 use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json, svgs};
 use crate::plot::{Figure, arrivals};
-use crate::report::{Contents, NamedTable};
+use crate::report::{Contents, NamedTable, with_note_codes};
 
 /// Row of `results.csv`: the state at one percent, under one policy with one seed.
 #[derive(Debug, Serialize)]
@@ -26,22 +27,22 @@ struct CsvRow<'a> {
 /// Makes the results as JSON and CSV, and the figures.
 #[must_use]
 pub fn deterministic(run: &GpuRun, results: &GpuResults, figures: &[Figure]) -> Vec<Output> {
-    data(run, results).into_iter().chain(svgs(figures)).collect()
+    data(run, results, None).into_iter().chain(svgs(figures)).collect()
 }
 
 /// Returns the data, charts and table of the experiment.
-pub(crate) fn contents(run: &GpuRun, results: &GpuResults) -> Contents {
+pub(crate) fn contents(run: &GpuRun, results: &GpuResults, doctor: Option<&Doctor>) -> Contents {
     Contents {
-        data: data(run, results),
+        data: data(run, results, doctor),
         charts: arrivals::charts(results),
         tables: vec![NamedTable { name: "gpu".to_owned(), table: allocation_table(results) }],
         attachments: Vec::new(),
     }
 }
 
-fn data(run: &GpuRun, results: &GpuResults) -> Vec<Output> {
+fn data(run: &GpuRun, results: &GpuResults, doctor: Option<&Doctor>) -> Vec<Output> {
     vec![
-        Output::fixed(RESULTS_JSON, json(results)),
+        Output::fixed(RESULTS_JSON, json(&with_note_codes(results, doctor))),
         Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
     ]
 }

@@ -7,7 +7,7 @@ use fauxmaster::internal::{BRIEF_LINES_MAX, Detail, find_policy, policy_files};
 use fauxmaster::{Start, notes};
 use scheduler::Policy;
 use serde::Serialize;
-use traces::Trace;
+use traces::{Doctor, Trace};
 
 use super::replay_summary::ReplaySummary;
 use super::study::Program;
@@ -21,7 +21,7 @@ use crate::plan::{CompareFlags, Plan};
 use crate::presets::{Preset, Unfinished};
 use crate::replay::results::{ReplayResults, ReplayTrace};
 use crate::replay::{Finished, ReplayPlan, Replays};
-use crate::report::{Report, Writer};
+use crate::report::{Report, Writer, with_note_codes};
 use crate::results::Results;
 use crate::run::{Run, Watch};
 use crate::study::Host;
@@ -141,6 +141,7 @@ pub(super) fn compare_beside(
     }
     let rows = RowPrinter::new(comparison.plan.flags.trials);
     let laboratory = Laboratory { trace, plan: comparison.plan.clone() };
+    let doctor = &laboratory.trace.doctor;
     let run = |runner: &Runner<'_>, bar: &Bar| {
         let watch = Watch {
             progress: &|progress| bar.show(progress),
@@ -162,9 +163,10 @@ pub(super) fn compare_beside(
         Bar::new("trials and packings"),
         run,
         |run| {
-            let compared = comparison.write(&run, None, gpu_report.as_ref())?;
+            let compared = comparison.write(&run, doctor, None, gpu_report.as_ref())?;
             // An empty line sets the tables apart from the rows printed so far.
-            answer(*json, &compared.results, || format!("\n{}", compared.summary))
+            let results = with_note_codes(&compared.results, Some(doctor));
+            answer(*json, &results, || format!("\n{}", compared.summary))
         },
     )
 }
@@ -206,18 +208,19 @@ impl<'a> Comparison<'a> {
         watch: Watch<'_>,
     ) -> anyhow::Result<Compared> {
         let run = compare::compare(self.plan.clone(), trace, self.writer.threads, watch)?;
-        self.write(&run, own_policies, gpu_report)
+        self.write(&run, &trace.doctor, own_policies, gpu_report)
     }
 
     fn write(
         self,
         run: &Run,
+        doctor: &Doctor,
         own_policies: Option<OwnPolicies>,
         gpu_report: Option<&GpuReport>,
     ) -> anyhow::Result<Compared> {
         let results = Results::of(run);
         let flags = &run.plan.flags;
-        let mut contents = output::contents(&results);
+        let mut contents = output::contents(&results, Some(doctor));
         contents.attachments.push(output::timings(run));
         let out = self.writer.out;
         let seconds = self.writer.write(Report {
@@ -253,17 +256,17 @@ pub(super) fn gpu(
     let inflations = Inflations { plan: plan.clone(), trace };
     let run = |runner: &Runner<'_>, bar: &Bar| inflations.all(runner, &|it| bar.show(it));
     run_preset(&inflations, (Some(out), *threads, engine), Bar::new("inflations"), run, |run| {
-        let results = GpuResults::of(&run);
+        let (results, doctor) = (GpuResults::of(&run), Some(&inflations.trace.doctor));
         let seconds = writer.write(Report {
             experiment: Experiment::Gpu,
             flags: &run.flags,
             trace: (&run.trace).into(),
             seeds: plan.seeds(),
             own_policies: None,
-            contents: gpu::output::contents(&run, &results),
+            contents: gpu::output::contents(&run, &results, doctor),
             page: gpu::page::content(&results, &run.flags, related),
         })?;
-        answer(*json, &results, || gpu_summary(&results, out, seconds))
+        answer(*json, &with_note_codes(&results, doctor), || gpu_summary(&results, out, seconds))
     })
 }
 
@@ -315,7 +318,12 @@ pub(crate) fn run_replays(
                 trace: TraceEntry::new(source, sha256, doctor),
                 seeds: plan.seeds(),
                 own_policies: None,
-                contents: replay::output::contents(&run, &results, explorer),
+                contents: replay::output::contents(
+                    &run,
+                    &results,
+                    Some(&work.recording.doctor),
+                    explorer,
+                ),
                 page: replay::page::content(&results, plan.design()),
             })?;
             let summary = ReplaySummary { results: &results, shared: plan.shared(), out, seconds };
@@ -326,7 +334,8 @@ pub(crate) fn run_replays(
             for warning in &printed.warnings {
                 eprintln!("experiments: {warning}");
             }
-            answer(*json, &results.for_json(), || printed.text)
+            let results = with_note_codes(results.for_json(), Some(&work.recording.doctor));
+            answer(*json, &results, || printed.text)
         },
     )
 }

@@ -73,5 +73,8 @@ pub fn compare_again(
     let Laboratory { plan, trace } = Laboratory::load(manifest.flags.clone())?;
     check_trace(manifest, &trace.sha256)?;
     let run = compare::compare(plan, &trace, threads, watch)?;
-    Ok(output::contents(&Results::of(&run)).draw().outputs)
+    let results = Results::of(&run);
+    let without_codes = output::sha256(&output::json(&results));
+    let has_codes = manifest.outputs.iter().all(|output| output.sha256 != without_codes);
+    Ok(output::contents(&results, has_codes.then_some(&trace.doctor)).draw().outputs)
 }

@@ -361,7 +361,7 @@ impl Repeatable for Replays<Work> {
             if self.plan.design.follows_workload { Focus::of(trace) } else { Focus::Placement };
         let mut results = ReplayResults::with_focus(&run, trace, focus).with_warnings(warnings);
         stored.drop_newer_warnings(&mut results);
-        Ok(output::contents(&run, &results, explorer))
+        Ok(output::contents(&run, &results, stored.coded(&trace.doctor), explorer))
     }
 }
 

@@ -5,13 +5,14 @@ use fauxmaster::internal::Units;
 use fauxmaster::metrics;
 use replay::Report;
 use serde::Serialize;
+use traces::Doctor;
 
 use super::ReplayRun;
 use super::results::ReplayResults;
 use crate::number::rounded;
 use crate::output::{Output, RESULTS_CSV, RESULTS_JSON, csv, json, svgs};
 use crate::plot::{Figure, over_time};
-use crate::report::{Contents, NamedTable};
+use crate::report::{Contents, NamedTable, with_note_codes};
 
 /// Row of `results.csv`: one band under one policy with one draw of the arrivals.
 #[derive(Debug, Serialize)]
@@ -82,27 +83,28 @@ fn metric_rows(run: &ReplayRun) -> Vec<(Run<'_>, metrics::CsvRow)> {
 /// Makes the results as JSON and CSV, and the figures.
 #[must_use]
 pub fn deterministic(run: &ReplayRun, results: &ReplayResults, figures: &[Figure]) -> Vec<Output> {
-    data(run, results).into_iter().chain(svgs(figures)).collect()
+    data(run, results, None).into_iter().chain(svgs(figures)).collect()
 }
 
 /// Returns the data, charts and table of the experiment. `explorer` is the page that `--explore` asks for.
 pub(crate) fn contents(
     run: &ReplayRun,
     results: &ReplayResults,
+    doctor: Option<&Doctor>,
     explorer: Option<Output>,
 ) -> Contents {
     let table = super::table::main(results, Units::PerColumn);
     Contents {
-        data: data(run, results),
+        data: data(run, results, doctor),
         charts: over_time::charts(results),
         tables: vec![NamedTable { name: "replay".to_owned(), table }],
         attachments: explorer.into_iter().collect(),
     }
 }
 
-fn data(run: &ReplayRun, results: &ReplayResults) -> Vec<Output> {
+fn data(run: &ReplayRun, results: &ReplayResults, doctor: Option<&Doctor>) -> Vec<Output> {
     vec![
-        Output::fixed(RESULTS_JSON, json(&results.for_json())),
+        Output::fixed(RESULTS_JSON, json(&with_note_codes(results.for_json(), doctor))),
         Output::fixed(RESULTS_CSV, csv(&csv_rows(run))),
         Output::fixed(METRICS_CSV, csv(&metric_rows(run))),
     ]

@@ -8,6 +8,7 @@
 //! `compare`, `gpu` and `replay` run on one trace, and also share the rest:
 //!
 //! - `contents`: the data, charts and tables that they return. `writer`: writes those, the page and the manifest.
+//! - `note_codes`: adds the codes of the reader's notes to their results.
 //! - `repeatable`: makes the contents again from a manifest. `stored`: allows for the results of earlier versions.
 //!
 //! A new experiment is a [study](crate::study), which has a page and a verification already. If the experiment needs
@@ -15,6 +16,7 @@
 //! `study::page::content`.
 
 mod contents;
+mod note_codes;
 mod page;
 mod provenance;
 mod repeatable;
@@ -25,6 +27,7 @@ mod verification;
 mod writer;
 
 pub(crate) use self::contents::{Contents, NamedTable};
+pub(crate) use self::note_codes::with_note_codes;
 pub(crate) use self::page::{LINES_MAX, MissingRun, Page, ShownFigure, ShownPolicy};
 pub(crate) use self::provenance::{Fact, Provenance, ShownInput, ShownTrace};
 pub(crate) use self::repeatable::{Repeatable, STORED_FLAGS, repeat};

@@ -29,17 +29,26 @@ impl StoredResults {
         Self { json }
     }
 
-    /// Keeps only those of the reader's notes about the trace that the stored results have, by their kind and count.
+    /// Keeps only those of the reader's notes about the trace that the stored results have, by their code and count.
+    /// Results without codes are compared by the kinds of their notes.
     pub(super) fn drop_newer_notes(&self, doctor: &mut Doctor) {
         let Some(notes) = self.json["trace"]["doctor"].as_array() else { return };
         let mut found = std::mem::take(&mut doctor.findings);
-        for stored in notes {
+        for (position, stored) in notes.iter().enumerate() {
+            let code = self.json["note_codes"][position]["code"].as_str();
             let is_same = |finding: &Finding| {
-                stored["kind"] == finding.kind.name() && stored["count"] == finding.count
+                stored["kind"] == finding.kind.name()
+                    && stored["count"] == finding.count
+                    && code.is_none_or(|code| code == finding.code())
             };
             let position = found.iter().position(is_same);
             doctor.findings.extend(position.map(|position| found.remove(position)));
         }
+    }
+
+    /// Returns the doctor whose codes the repetition has to list; `None` if the stored results have no codes.
+    pub(crate) fn coded<'a>(&self, doctor: &'a Doctor) -> Option<&'a Doctor> {
+        self.json.get("note_codes").map(|_| doctor)
     }
 
     /// Drops the metrics of a replay that the version which wrote the results did not have.

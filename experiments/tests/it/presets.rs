@@ -129,7 +129,8 @@ fn a_report_from_before_the_reader_named_unread_columns_is_verified() {
     let at = stored.find(note).unwrap();
     let (from, to) =
         (stored[..at].rfind("},").unwrap() + 1, at + stored[at..].find('}').unwrap() + 1);
-    site.write(name, &[&stored[..from], &stored[to..]].concat());
+    let codes = stored.find(",\n  \"note_codes\"").unwrap();
+    site.write(name, &[&stored[..from], &stored[to..codes], "\n}\n"].concat());
     let [old, new] = [&stored, &site.read(name)].map(|it| sha256(it.as_bytes()));
     site.write("out/manifest.json", &site.read("out/manifest.json").replace(&old, &new));
     assert!(site.run("verify out").contains("the same"));

@@ -162,6 +162,36 @@ fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts_and_warnings()
     );
 }
 
+#[test]
+fn the_codes_of_notes_are_verified_if_the_report_has_them() {
+    for command in [
+        "replay --trace jobs.csv --cluster 2:cpu=4 --policies best-fit --seeds 0",
+        "compare --trace openb:nodes.csv,pods.csv --policies best-fit,e-pvm --trials 2",
+        "gpu --trace openb:nodes.csv,pods.csv --policies best-fit --seeds 1",
+    ] {
+        let site = Site::new(STUDY);
+        site.write("jobs.csv", "id,submit,duration,cpu,colour\na,0,60,1,red\n");
+        site.write("nodes.csv", "sn,cpu_milli,memory_mib,gpu,model,colour\nm,8000,8192,2,T4,red\nn,8000,8192,2,T4,red\n");
+        site.write("pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1000,1024,1,1000\n");
+        site.run(&format!("{command} --out out"));
+        let stored = site.read("out/results.json");
+        let verify = |status, changed: &str| {
+            assert_ne!(changed, stored);
+            site.write("out/results.json", changed);
+            replace_hash(&site, &stored, changed);
+            let (said, _) = site.ends(status, "verify out");
+            replace_hash(&site, changed, &stored);
+            said
+        };
+
+        // Both notes have the same kind and count.
+        let miscoded = stored.replace("\"unread_columns\"", "\"row_of_units\"");
+        assert!(verify(1, &miscoded).contains("DIFFERS"));
+        let (released, _) = stored.split_once(",\n  \"note_codes\"").unwrap();
+        assert!(verify(0, &format!("{released}\n}}\n")).ends_with(" files, all the same\n"));
+    }
+}
+
 /// Empties the first list under a key, and leaves the other bytes of the JSON as they are.
 fn with_empty_list(json: &str, key: &str) -> String {
     let (before, list) = json.split_once(&format!("\"{key}\": [")).unwrap();
