@@ -116,11 +116,11 @@ impl TraceEntry {
     /// Lists a trace with the doctor's findings.
     #[must_use]
     pub fn new(source: &str, sha256: &str, doctor: &[Finding]) -> Self {
-        Self {
-            source: source.to_owned(),
-            sha256: sha256.to_owned(),
-            doctor: doctor.iter().map(|found| (found.kind.clone(), found.count)).collect(),
+        let mut counts = BTreeMap::new();
+        for finding in doctor {
+            *counts.entry(finding.kind.clone()).or_default() += finding.count;
         }
+        Self { source: source.to_owned(), sha256: sha256.to_owned(), doctor: counts }
     }
 }
 
@@ -310,6 +310,16 @@ pub(crate) mod tests {
         assert_eq!(experiment(folder.path()).unwrap(), Experiment::Compare);
         assert_eq!(manifest.trace.doctor["orphan_machine"], 13);
         assert_eq!(manifest.seeds.trials, [0, 1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn findings_of_one_kind_are_added_up() {
+        let imputed =
+            |count| Finding { kind: "imputed_value".to_owned(), count, note: String::new() };
+
+        let entry = TraceEntry::new("jobs.csv", "", &[imputed(1_291), imputed(1)]);
+
+        assert_eq!(entry.doctor["imputed_value"], 1_292);
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub struct TraceFacts {
     pub limits_over_capacity_ram: f64,
     /// Number of rows or entries that were read.
     pub row_count: u64,
-    /// Findings of the trace doctor, one for each kind that occurred.
+    /// Findings of the trace doctor. Several can have the same kind.
     pub doctor: Vec<Finding>,
 }
 
