@@ -157,6 +157,7 @@ impl Steady {
             Default::default();
         (history.kinship, history.usage, history.gangs) = (Kinship::default(), None, false);
         history.dependencies.clear();
+        history.decisions = Default::default();
         history.log.extra_columns = Default::default();
         // Oddities of the recorded events are none of this history.
         history.doctor.findings.clear();

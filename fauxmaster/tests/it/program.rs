@@ -477,6 +477,15 @@ fn a_synthetic_trace_is_replayed_and_its_checkpoint_removed_at_the_end() {
 }
 
 #[test]
+fn a_moment_of_a_workload_that_is_drawn_from_a_recorded_schedule_is_packed() {
+    for drawn in ["steady:3", "synthetic:0.01"] {
+        let trace = format!("{drawn},from=part:30:google-2011-4h");
+        let packed = json(&["pack", "--json", "--trace", &trace, "--at", "10m"]);
+        assert!(packed["placed_count"].as_u64().unwrap() > 0, "{drawn}: {packed}");
+    }
+}
+
+#[test]
 fn a_replay_of_nothing_or_with_odd_times_is_refused() {
     is_refused(&["replay", "--trace", "google-2011-t0"], &["google-2011-t0", "google-2011-4h"]);
     is_refused(&["replay", "--until", "5m"], &["--until"]);

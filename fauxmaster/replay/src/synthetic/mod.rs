@@ -72,6 +72,7 @@ impl Synthetic {
         recording.log.extra_columns = Default::default();
         let mut stretch = recording.clone();
         stretch.cell.jobs = CowChunks::default();
+        stretch.decisions = Default::default();
         stretch.end_us = stretch.begin_us.saturating_add(spec.duration_us);
         stretch.source = spec.to_string();
         let machines = Machines::new(&recording, spec.seed);
