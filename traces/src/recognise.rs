@@ -107,13 +107,24 @@ fn existing_paths(text: &str) -> Option<Vec<PathBuf>> {
     paths.iter().all(|path| path.exists()).then_some(paths)
 }
 
+/// Returns the trace that a source is drawn or derived from, through all steps, or else the source itself.
+fn origin(source: &Source) -> Source {
+    let mut source = source.clone();
+    loop {
+        let is_drawn = DRAWN_FORMATS.contains(&&*source.format);
+        let drawn_from = source.given.split_once("from=").filter(|_| is_drawn);
+        source = match (drawn_from, &source.derivation) {
+            (Some((_, from)), _) => Source::new(from),
+            (None, Some(derivation)) => Source::clone(&derivation.of),
+            (None, None) => return source,
+        };
+    }
+}
+
 /// Whether the files that a source names exist.
 fn exists(source: &Source) -> bool {
-    let is_drawn = DRAWN_FORMATS.contains(&&*source.format);
-    if let Some((_, from)) = source.given.split_once("from=").filter(|_| is_drawn) {
-        return exists(&Source::new(from));
-    }
-    match (&source.path, names_format(source)) {
+    let source = origin(source);
+    match (&source.path, names_format(&source)) {
         (None, true) => true,
         (Some(path), true) => existing_paths(path).is_some(),
         (_, false) => existing_paths(&source.name).is_some(),
@@ -132,8 +143,8 @@ pub(crate) fn with_whole_path(source: Source) -> Source {
         .into_iter()
         .chain([given.len()])
         .map(|end| Source::new(&(escape(&given[..end]) + &given[end..])));
-    let is_plausible =
-        |candidate: &Source| source.path.is_none() && candidate.reading.has_valid_times();
+    let is_bare_path = origin(&source).path.is_none();
+    let is_plausible = |candidate: &Source| is_bare_path && candidate.reading.has_valid_times();
     let chosen = candidates.clone().find(exists).or_else(|| candidates.clone().find(is_plausible));
     chosen.unwrap_or(source)
 }

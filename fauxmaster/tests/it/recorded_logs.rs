@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use test_support::outside_trace;
 
 use crate::disciplines::{list, table};
+use crate::program::is_refused;
 use crate::tables::{Site, assert_near};
 
 /// Returns the same three jobs as a table and as SWF. They waited for 0 s, two days and 480 s, and could all have started at once.
@@ -98,11 +99,19 @@ fn a_replay_and_a_description_have_the_values_of_the_notes() {
 #[test]
 fn a_workload_is_drawn_from_a_file_whose_name_looks_like_options() {
     for name in ["week --at work.csv", "week --for work.csv", "week --from work.csv"] {
-        let site = Site::new(&format!("synthetic:0.01,from=jobs:{name}"));
-        site.write(name, ["submit,duration,cpu", "0,500,1", "0,900,1", "600,500,1"]);
-        let report = site.replay("--cluster 2:cpu=4 --until 10m");
-        assert!(report["trace"].as_str().unwrap().contains("work.csv"), "{name}");
+        for format in ["jobs", "part:2:jobs"] {
+            let site = Site::new(&format!("synthetic:0.01,from={format}:{name}"));
+            site.write(name, ["submit,duration,cpu", "0,500,1", "0,900,1", "600,500,1"]);
+            let report = site.replay("--cluster 2:cpu=4 --until 10m");
+            assert!(report["trace"].as_str().unwrap().contains("work.csv"), "{format}:{name}");
+        }
     }
+
+    let missing = "synthetic:0.01,from=gone --at work.csv";
+    is_refused(
+        &["replay", "--trace", missing, "--cluster", "2:cpu=4"],
+        &["gone --at work.csv: cannot read"],
+    );
 }
 
 #[test]
