@@ -14,6 +14,7 @@ const SOURCES: &[&str] = &[
     "data",
     "../cell/src",
     "../cell/jobfile/src",
+    "../fauxmaster/warnings/src",
     "../Cargo.lock",
 ];
 
