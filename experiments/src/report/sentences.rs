@@ -21,6 +21,11 @@ const SENTENCES: &[&[&str]] = &[
     &["warning_codes", ITEM, "error"],
     &["warning_codes", ITEM, "first_refusal"],
     &["warning_codes", ITEM, "periods"],
+    // The fields of a warning that only spell out its advice.
+    &["warning_codes", ITEM, "known_units"],
+    &["warning_codes", ITEM, "pasteable"],
+    &["warning_codes", ITEM, "note", "choice"],
+    &["warning_codes", ITEM, "note", "pasteable"],
 ];
 
 const ITEM: &str = "[]";
@@ -88,7 +93,10 @@ mod tests {
             "rows": [{ "warnings": ["a"] }],
             "recorded": { "warnings": ["a"] },
             "trace": { "doctor": [{ "kind": "a", "note": "a" }] },
-            "warning_codes": [{ "code": "stopped", "cause": "a", "first": "job/0" }],
+            "warning_codes": [
+                { "code": "stopped", "cause": "a", "first": "job/0" },
+                { "known_units": "a", "note": { "code": "a", "choice": "a" } },
+            ],
         });
         let mut repeated = stored.clone();
         *repeated.pointer_mut(pointer).unwrap() = value;
@@ -108,6 +116,8 @@ mod tests {
             "/recorded/warnings/0",
             "/trace/doctor/0/note",
             "/warning_codes/0/cause",
+            "/warning_codes/1/known_units",
+            "/warning_codes/1/note/choice",
         ] {
             assert!(allows(pointer, json!("\"other\": words’,\n\\")), "{pointer}");
             assert!(!allows(pointer, Value::Null), "{pointer}");
@@ -122,6 +132,7 @@ mod tests {
         assert!(!allows("/conclusions/0/evidence", json!(["a"])));
         assert!(!allows("/trace/doctor/0/kind", json!("b")));
         assert!(!allows("/warning_codes/0/code", json!("overload")));
+        assert!(!allows("/warning_codes/1/note/code", json!("b")));
         assert!(!allows("/warning_codes/0/first", json!("job/1")));
     }
 }
