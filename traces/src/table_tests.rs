@@ -434,6 +434,16 @@ fn doubtful_tables_are_read_rightly_or_doubted_aloud() {
 }
 
 #[test]
+fn a_list_of_values_that_is_cut_states_no_count_of_the_rest() {
+    let carbon = &SAMPLES[3];
+    let rows: Vec<String> = (0..1200).map(|zone| format!("{zone},Z{zone:04},400")).collect();
+
+    let said = carbon.read(format!("time,zone,intensity\n{}", rows.join("\n")), &[], false).said;
+
+    assert!(said.contains(r#""Z0079" and more; to choose one"#), "{said}");
+}
+
+#[test]
 fn tables_that_released_versions_read_keep_their_rows_sheets_and_prices() {
     let [jobs, machines, ..] = &SAMPLES;
     for rows in [

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `{name}` | the field `name`; a list of texts has commas between its items, and a list of numbers is a range |
 //! | `{name:task}` | a count with a noun: `1 task`, `1,200 tasks` |
+//! | `{name:,}` | a number with commas between its thousands |
 //! | `{name:.2}`, `{name:%}` | a number with two decimals; a share in per cent |
 //! | `{name:?}` | a text in quotes, cut if it is long |
 //! | `{--warm-up}`, `{--start=empty}`, `{--drain=true}` | an option, an option with a value, and a flag |
@@ -162,7 +163,7 @@ fn numbers(values: &[&Value], form: &str) -> String {
     {
         Some(decimals) => format!("{number:.decimals$}"),
         None if form == "%" => format!("{:.1}", number * 100.0),
-        None if noun.is_some() => grouped(&number.to_string()),
+        None if noun.is_some() || form == "," => grouped(&number.to_string()),
         None => number.to_string(),
     };
 
@@ -203,6 +204,22 @@ mod tests {
         assert_eq!(
             waiting.text(Spelling::Python),
             "a queue of 1,200 tasks was left at the end, with censored waits; add drain=True to keep running after the last arrival"
+        );
+    }
+
+    #[test]
+    fn all_totals_of_machines_have_their_thousands_grouped() {
+        let totals = Note::MachineTotals {
+            machine_count: 1200,
+            cores: 76_800.0,
+            gib: 614_400.0,
+            gpus: 0.0,
+            gpu_types: Vec::new(),
+            for_rent_count: 1000,
+        };
+        assert_eq!(
+            totals.to_string(),
+            "in total 1,200 machines with 76,800 cores, 614,400 GiB of memory and 0 GPUs, and 1,000 more for rent"
         );
     }
 

@@ -122,6 +122,7 @@ mod tests {
 
         let codes: Vec<&str> = extended.findings.iter().map(Finding::code).collect();
         assert_eq!(codes, ["lead_in", "moment", "waiting_task"]);
+        assert_eq!(FindingKind::WaitingTask.note(), Counted::WaitingTasks.note());
         assert_eq!(extended.lines(|_| true), extended.spelled_lines(Spelling::CommandLine));
     }
 }

@@ -27,7 +27,7 @@ pub enum Note {
     /// Which sheet of a workbook is read.
     Sheet { sheet: String, other_sheets: Vec<String> },
     /// Which column holds which field, as `--columns` would say it.
-    Columns { columns: String },
+    Columns { mapping: String },
     /// What the columns of a table without a header seem to hold.
     GuessedColumns { header: String },
     /// Which columns are not read.
@@ -35,7 +35,7 @@ pub enum Note {
     /// An unread column looks like a field that the table lacks. `choice` is what follows `FIELD=` in `--columns`.
     LikelyColumn { column: String, field: String, choice: String, other_columns: Vec<String> },
     /// An unread column tells rows apart. `choice` is the part of `--columns` that keeps those of one value.
-    SeveralValues { column: String, values: Vec<String>, choice: String },
+    SeveralValues { column: String, values: Vec<String>, has_more_values: bool, choice: String },
     /// The row below the header holds the units.
     RowOfUnits,
     /// Times in seconds look like a spreadsheet's dates.

@@ -11,7 +11,7 @@ impl Note {
         let parts: &[&str] = match self {
             Self::Format { .. } => &["read in the format `{format}`"],
             Self::Sheet { .. } => &["the sheet {sheet:?} is read, and not {other_sheets:?}"],
-            Self::Columns { .. } => &["columns {columns}"],
+            Self::Columns { .. } => &["columns {mapping}"],
             Self::GuessedColumns { .. } => &[
                 "there is no header, and the values show {header}; name others as in {--columns=user=column2}",
             ],
@@ -20,8 +20,10 @@ impl Note {
                 "the unread column {column:?} looks like `{field}`: to read it, add {--columns=<field>=<choice>}",
                 only_if(!other_columns.is_empty(), " (or take {other_columns:?})"),
             ],
-            Self::SeveralValues { .. } => &[
-                "the column {column:?} has the values {values:?}; to choose one, add {--columns=<choice>}",
+            Self::SeveralValues { has_more_values, .. } => &[
+                "the column {column:?} has the values {values:?}",
+                only_if(*has_more_values, " and more"),
+                "; to choose one, add {--columns=<choice>}",
             ],
             Self::RowOfUnits => &["the row below the header is read as the columns' units"],
             Self::DayNumbers { .. } => &[
@@ -89,10 +91,10 @@ impl Note {
             Self::MachineTotals { cores, gib, gpu_types, for_rent_count, .. } => &[
                 "in total {machine_count:machine} with ",
                 if *cores > 0.0 { "{cores:core}, " } else { "no stated cores, " },
-                if *gib > 0.0 { "{gib} GiB of memory" } else { "no stated memory" },
+                if *gib > 0.0 { "{gib:,} GiB of memory" } else { "no stated memory" },
                 " and {gpus:GPU}",
                 only_if(!gpu_types.is_empty(), " ({gpu_types})"),
-                only_if(*for_rent_count > 0, ", and {for_rent_count} more for rent"),
+                only_if(*for_rent_count > 0, ", and {for_rent_count:,} more for rent"),
             ],
             Self::CatalogueTotals { prices, .. } => &[
                 "in total {type_count:type} with {cores} cores, {gib} GiB of memory and {gpus} GPUs, ",

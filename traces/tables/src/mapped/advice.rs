@@ -210,7 +210,8 @@ impl Table<'_> {
             format!("{}where={}:{}", self.opening.schema.prefix, pasteable(name), pasteable(value));
         Note::SeveralValues {
             column: name.clone(),
-            values: survey.values.iter().cloned().collect(),
+            values: survey.values.iter().take(LISTED_MAX).cloned().collect(),
+            has_more_values: survey.values.len() > LISTED_MAX,
             choice,
         }
     }

@@ -236,7 +236,7 @@ impl<'a> Table<'a> {
                 );
             }
         }
-        examiner.tell_once(&file.label, Note::Columns { columns: columns.to_owned() });
+        examiner.tell_once(&file.label, Note::Columns { mapping: columns.to_owned() });
         self.records.report_unread(examiner);
     }
 
