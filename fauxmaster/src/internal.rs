@@ -19,8 +19,10 @@ pub use crate::kube::serve::ServeArgs;
 #[cfg(feature = "kube-client")]
 pub use crate::kube::serve::running::{Audience, serve as serve_kubernetes};
 pub use crate::kube::trial::{ClusterSchedulerArgs, lift, place_all, trial_count};
-pub use crate::measure::names::{custom_quantity, title};
+pub use crate::measure::names::{Better, better, custom_quantity, title};
 pub use crate::measure::observe::{Observer, Stage};
+pub use crate::measure::settings::{Settings, comparable_defaults, settings_of};
+pub use crate::measure::values::Periods;
 use crate::measure::{Input, Setup};
 pub use crate::metered::{Coverage, METERED};
 pub use crate::ordered::Ordered;
@@ -30,6 +32,7 @@ use crate::report::CompactReport;
 pub use crate::run::choices::RulesName;
 pub use crate::run::values::TimeArg;
 pub use crate::run::{Feature, Run, RunConfig, WarmUpTooLong, exclude, exclusion_table, queues};
+pub use crate::skewed_interval::{PERCENTILE_COUNT_MIN, Sampling, skewed_interval};
 pub use crate::units::{ColumnFormat, Units};
 use crate::workload;
 

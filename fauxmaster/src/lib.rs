@@ -51,6 +51,7 @@ pub mod records;
 pub mod replay;
 pub mod report;
 pub mod scenario;
+mod skewed_interval;
 pub mod stats;
 pub mod table;
 pub mod transform;

@@ -55,7 +55,7 @@ fn lines(
         Concerns::Borg => has_others,
         Concerns::Kubernetes => has_kubernetes,
     });
-    let mut lines = doctor.spelled_lines(spelling);
+    let mut lines = spelled_lines(&doctor, spelling);
     lines.extend(
         policies
             .iter()
@@ -63,6 +63,33 @@ fn lines(
             .map(|hint| hint.text(spelling)),
     );
     lines
+}
+
+/// Returns the lines of a doctor. A data frame of Python has no file that its user knows of, so its lines name no path,
+/// and leave out what only repeats the frame. This is unstable.
+#[doc(hidden)]
+#[must_use]
+pub fn spelled_lines(doctor: &ExtendedDoctor, spelling: Spelling) -> Vec<String> {
+    let keeps_names = |mapping: &str| {
+        mapping
+            .split(',')
+            .all(|pair| pair.split_once('=').is_some_and(|(field, column)| field == column))
+    };
+    let line = |finding: &Finding| {
+        let (line, file) = (doctor.spelled_line(finding, spelling), &finding.example.file);
+        match doctor.note(finding) {
+            _ if !is_data_frame(file) => Some(line),
+            Some(Note::Format { .. }) => None,
+            Some(Note::Columns { mapping }) if keeps_names(mapping) => None,
+            _ => Some(line.replace(file, "data frame")),
+        }
+    };
+    doctor.findings.iter().filter_map(line).collect()
+}
+
+/// Whether the Python package has written a file, to its temporary folder or to that of a study.
+fn is_data_frame(file: &str) -> bool {
+    file.rsplit_once("data-frames/table-").is_some_and(|(_, name)| name.ends_with(".parquet"))
 }
 
 /// Says so if a policy models another version of Kubernetes than the cluster has.

@@ -34,6 +34,10 @@ impl<T> Deref for Ordered<T> {
 }
 
 impl<T> Ordered<T> {
+    pub(crate) const fn is_largest_first(&self) -> bool {
+        self.is_largest_first
+    }
+
     fn order(&self, policy: Policy) -> Policy {
         if self.is_largest_first { policy.in_order(Ordering::LargestFirst) } else { policy }
     }

@@ -15,7 +15,7 @@ use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
 use replay::{Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole};
-use traces::history::{History, HistoryOptions};
+use traces::history::{History, HistoryOptions, What};
 use traces::internal::{ExtendedTrace, TraceName};
 use traces::speeds::WorkUnit;
 use traces::{ReadOptions, Reading, Spool, Trace};
@@ -269,6 +269,20 @@ impl Work {
         (begin_us, end_us.min(self.until_us))
     }
 
+    /// Returns the time after which nothing arrives. That is the end of the trace, unless the trace is a list of jobs: it
+    /// then ends with the last recorded end of a job, and its last submission counts.
+    pub(crate) fn arrivals_end_us(&self) -> u64 {
+        let end_us = self.own_end_us.unwrap_or(self.window_us().1);
+        let is_list = self.name.traits().is_job_table || self.name.traits().is_job_log;
+        let is_whole = self.synthetic.is_none() && self.spool.is_none();
+        if !(is_list && is_whole && self.recording.dependencies.is_empty()) {
+            return end_us;
+        }
+        let arrivals =
+            self.recording.outside.iter().filter(|event| matches!(event.what, What::Submit(_)));
+        arrivals.map(|event| event.time_us).max().unwrap_or(0).min(end_us)
+    }
+
     /// Returns the window as it is after [`Work::run_until`].
     pub(crate) fn window_until_us(&self, until_us: Option<u64>) -> (u64, u64) {
         let (begin_us, end_us) = self.window_us();
@@ -401,7 +415,11 @@ impl Work {
             replayed.warn(Warning::OfferedLoadMissed { load: load.value, wanted });
         }
         let tail_s = replayed.end_s - self.own_end_us.unwrap_or(self.window_us().1) as f64 / 1e6;
-        if tail_s > (replayed.end_s - replayed.begin_s) / 4.0 {
+        let is_averaged = self
+            .scenario
+            .averages_end_us
+            .is_none_or(|end_us| end_us as f64 / 1e6 <= replayed.begin_s + replayed.warm_up_s);
+        if is_averaged && tail_s > (replayed.end_s - replayed.begin_s) / 4.0 {
             replayed.warn(Warning::LongTail { hours: tail_s / 3600.0 });
         }
         // A search ends at the edge of overload, and a batch queue is there to absorb it.

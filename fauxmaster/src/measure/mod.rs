@@ -5,11 +5,13 @@
 //!
 //! - `names`: the names, labels and units of the numbers.
 //! - `observe`: repeats a run for somebody who looks at its tasks and machines.
+//! - `settings`: the settings of a run with all defaults, and with what its policy brings.
 //! - `values`: the numbers of a report.
 
 pub(crate) mod names;
 pub(crate) mod observe;
-mod values;
+pub(crate) mod settings;
+pub(crate) mod values;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -28,6 +30,7 @@ use traces::Trace;
 use xxhash_rust::xxh3::Xxh3;
 
 pub use self::names::{Form, Quantity, main_metrics, quantity};
+use self::values::Periods;
 pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
 use crate::kube::real::{self, RealScheduler};
@@ -132,9 +135,10 @@ impl Input {
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
         match &self.0 {
-            Read::History(work) => {
-                crate::detail::Detail::Full.notes(&traces::internal::own_findings(&work.recording))
-            }
+            Read::History(work) => notes::spelled_lines(
+                &traces::internal::own_findings(&work.recording),
+                warnings::Spelling::CommandLine,
+            ),
             Read::Moment(trace) => notes::notes(trace, &[], Start::Empty),
         }
     }
@@ -272,11 +276,7 @@ impl Setup {
     /// # Panics
     /// If `input` is that of another command.
     pub fn check(&self, input: &Input, custom: Option<Policy>) -> anyhow::Result<()> {
-        // The model takes the place of a real kube-scheduler, which need not be there when its record is verified.
-        let is_real = real::is_named(self.policy()) && !matches!(self.shape, Shape::Compact(..));
-        let custom = custom.or(is_real.then(|| {
-            Policy::kubernetes(self.policy().to_owned(), scheduler::kube::Profile::v1_36())
-        }));
+        let custom = self.with_model_of_real(custom);
         match (&self.shape, &input.0) {
             (Shape::Replay(run), Read::History(work)) => {
                 let options = run.options(custom)?;
@@ -310,6 +310,14 @@ impl Setup {
             }
             _ => panic!("the trace was read for another command"),
         }
+    }
+
+    /// Lets the model take the place of a real kube-scheduler, which need not be there when its record is verified.
+    fn with_model_of_real(&self, custom: Option<Policy>) -> Option<Policy> {
+        let is_real = real::is_named(self.policy()) && !matches!(self.shape, Shape::Compact(..));
+        custom.or(is_real.then(|| {
+            Policy::kubernetes(self.policy().to_owned(), scheduler::kube::Profile::v1_36())
+        }))
     }
 
     fn check_resample(&self, cell: &Cell) -> anyhow::Result<()> {
@@ -482,7 +490,15 @@ fn measure_replay(
 ) -> Measured {
     watch.reported(report);
     let coverage = work.has_standing_costs(options).then(|| Coverage::of(report));
-    Measured { coverage, ..values::of_replay(report) }
+    let arrivals_end_s = work.arrivals_end_us() as f64 / 1e6;
+    let periods = Periods {
+        warm_up_s: report.warm_up_s,
+        arrivals_s: (arrivals_end_s - report.begin_s - report.warm_up_s).max(0.0),
+        arrivals_end_s,
+        ends_averages: work.scenario.averages_end_us.is_some(),
+        begins_warm: work.scenario.is_recorded || work.recording.cell.kube.is_some(),
+    };
+    Measured { coverage, periods: Some(periods), ..values::of_replay(report) }
 }
 
 /// Returns a hash of a program's file, which tells builds apart. It is XXH3 with 128 bits, because SHA-256 would

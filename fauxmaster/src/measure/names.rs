@@ -115,6 +115,36 @@ fn range(key: &str, unit: Unit) -> [Option<i8>; 2] {
     }
 }
 
+/// The direction in which a metric improves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Better {
+    /// Lower values are better.
+    Lower,
+    /// Higher values are better.
+    Higher,
+}
+
+const HIGHER_IS_BETTER: &str = "allocation cpu_allocation memory_allocation gpu_allocation empty_machines \
+    machines_empty placed_count fairness goodput work_per_core_hour work_per_gpu_hour wait_rank_correlation";
+
+/// The metrics that describe the workload or the setting, and so judge no policy.
+const WITHOUT_DIRECTION: &str = "offered_load placed_by_policy machine_count task_count cell_count lower_bound \
+    cost_lower_bound median_cpu_limit median_memory_limit machine_failures rack_failures recorded_wait_s \
+    wait_over_recorded resizes";
+
+/// Returns the direction in which a built-in metric improves; `None` if it has none, or is no single number.
+#[must_use]
+pub fn better(command: Command, name: &str) -> Option<Better> {
+    quantity(command, name).ok().filter(|quantity| quantity.form == Form::Number)?;
+    let is_among =
+        |keys: &str| keys.split_whitespace().any(|key| name.split('.').next() == Some(key));
+    if is_among(HIGHER_IS_BETTER) {
+        Some(Better::Higher)
+    } else {
+        (!is_among(WITHOUT_DIRECTION)).then_some(Better::Lower)
+    }
+}
+
 /// Returns a metric's label and a statistic as a paper has them on an axis: `Mean job wait`.
 #[must_use]
 pub fn title(label: &str, statistic: &str) -> String {
@@ -241,6 +271,21 @@ pub fn quantity(command: Command, name: &str) -> Result<Quantity, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_lists_of_directions_name_only_metrics() {
+        let own = [OF_REPLAY, OF_PACK, OF_COMPACT].concat();
+        for key in [HIGHER_IS_BETTER, WITHOUT_DIRECTION].into_iter().flat_map(str::split_whitespace)
+        {
+            let is_known = own.iter().any(|entry| entry.0 == key)
+                || METRICS.iter().any(|metric| metric.key == key);
+            assert!(is_known, "{key}");
+        }
+        assert_eq!(better(Command::Replay, "empty_machines"), Some(Better::Higher));
+        assert_eq!(better(Command::Replay, "wait_s.p99.batch"), Some(Better::Lower));
+        assert_eq!(better(Command::Compact, "lower_bound"), None);
+        assert_eq!(better(Command::Replay, "job_slowdown"), None);
+    }
 
     #[test]
     fn titles_read_as_on_an_axis() {

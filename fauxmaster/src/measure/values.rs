@@ -3,6 +3,7 @@
 use cell::JobKind;
 use replay::BandReport;
 use replay::internal::Replayed;
+use serde::{Deserialize, Serialize};
 use warnings::Warning;
 
 use crate::Packing;
@@ -32,6 +33,24 @@ pub struct Measured {
     /// The time and the work of a replay in which idle machines cost money or energy. This is unstable.
     #[doc(hidden)]
     pub coverage: Option<Coverage>,
+    /// The periods of a replay. This is unstable.
+    #[doc(hidden)]
+    pub periods: Option<Periods>,
+}
+
+/// The times that decide what the metrics of a replay cover.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Periods {
+    /// The length of the warm-up.
+    pub warm_up_s: f64,
+    /// The time from the end of the warm-up to the end of the arrivals.
+    pub arrivals_s: f64,
+    /// The end of the arrivals on the trace's clock.
+    pub arrivals_end_s: f64,
+    /// Whether the averages over time end with the arrivals.
+    pub ends_averages: bool,
+    /// Whether the replay begins in a recorded state that needs no warm-up.
+    pub begins_warm: bool,
 }
 
 impl Measured {

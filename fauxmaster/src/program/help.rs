@@ -63,7 +63,7 @@ const REPLAY: &[Group] = &[
     Group {
         heading: "Simulated time",
         common: "start from for until drain",
-        other: "warm-up sample-every",
+        other: "warm-up average-until sample-every",
     },
     Group {
         heading: "Output",

@@ -4,6 +4,17 @@ use clap::ValueEnum;
 use scheduler::internal::Preemption;
 use serde::{Deserialize, Serialize};
 
+/// The time at which the averages over time end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum AveragesEnd {
+    /// Average until the end of the replay.
+    End,
+    /// Average until nothing arrives any more.
+    Arrivals,
+}
+
 /// The state from which a replay begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

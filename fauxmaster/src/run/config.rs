@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::choices::{
-    AfterEvictionName, ChildrenName, CommitName, ConflictsName, InitialState, NeverRanName,
-    PreemptionName, Preset, RackName, ReclaimName, RulesName,
+    AfterEvictionName, AveragesEnd, ChildrenName, CommitName, ConflictsName, InitialState,
+    NeverRanName, PreemptionName, Preset, RackName, ReclaimName, RulesName,
 };
 use super::queues;
 use super::renting::{AutoscalerName, PowerModelName};
@@ -73,6 +73,13 @@ pub struct RunConfig {
     /// A --recorded schedule that is too short for the default has no warm-up.
     #[arg(long, value_name = "TIME")]
     pub warm_up: Option<TimeArg>,
+    /// When averages over time, such as the allocation, end [default: end]
+    ///
+    /// With `arrivals`, they leave out the time in which the cell drains. Waits, counts and costs still cover the whole
+    /// replay. If nothing arrives after the warm-up, the averages do too.
+    #[arg(long, value_enum, value_name = "WHEN")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub average_until: Option<AveragesEnd>,
     /// Interval at which the cell's state is sampled for metrics.
     #[arg(long, value_name = "TIME", default_value = "1h")]
     pub sample_every: TimeArg,

@@ -10,8 +10,9 @@ use super::config::UNSTATED;
 use super::{Run, RunConfig};
 
 /// The options about the scheduler and the time that counts. Another value for the first of a group leaves all of that group out.
-const GROUPS: [&[&str]; 12] = [
+const GROUPS: [&[&str]; 13] = [
     &["warm_up"],
+    &["average_until"],
     &["drain"],
     &["policy", "sample"],
     &[

@@ -17,7 +17,7 @@ const NO_TIME: TimeArg = TimeArg(Duration::ZERO);
 const MASTER_START_DELAY: TimeArg = TimeArg(Duration::from_millis(100));
 
 impl RunConfig {
-    pub(super) fn has_master_rules(&self) -> bool {
+    pub(crate) fn has_master_rules(&self) -> bool {
         matches!(self.rules, Some(RulesName::Master | RulesName::Master6))
     }
 

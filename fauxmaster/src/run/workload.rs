@@ -11,7 +11,7 @@ use traces::internal::TableOptions;
 use warnings::Warning;
 
 use super::Run;
-use super::choices::ChildrenName;
+use super::choices::{AveragesEnd, ChildrenName};
 use super::resolve::WARM_UP;
 use super::resolve::names_google;
 use super::values::{FactorArg, TimeArg};
@@ -135,6 +135,7 @@ impl Run {
         self.warn_of_missing_usage(work);
         work.follow_record(self.drain)?;
         work.scenario.checks_invariants = self.check_invariants;
+        self.end_averages(work);
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
         // A recording of any length can be described.
         if self.warm_up_time() == WARM_UP && self.check_window(work, work.window_us()).is_err() {
@@ -198,11 +199,18 @@ impl Run {
         if self.fewest_machines.is_none() {
             work.note_offered_load(policies)?;
         }
+        self.end_averages(work);
         if self.drain {
             return Ok(());
         }
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
         self.check_window(work, work.window_us())
+    }
+
+    /// Applies `--average-until` to work whose arrivals are final.
+    fn end_averages(&self, work: &mut Work) {
+        let ends_early = self.average_until == Some(AveragesEnd::Arrivals);
+        work.scenario.averages_end_us = ends_early.then(|| work.arrivals_end_us());
     }
 
     /// Whether nothing but a built-in autoscaler and the metrics reads the types and terms of machines.

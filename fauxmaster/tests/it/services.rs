@@ -115,6 +115,20 @@ fn deployments_replace_all_replicas_at_their_rate_and_keep_the_work() {
 }
 
 #[test]
+fn averages_can_end_with_the_arrivals_while_the_jobs_drain() {
+    let site = site("2:cpu=2", "id,submit,duration,cpu a,0,1000,2 b,100,50,2 c,100,50,2");
+    let metrics =
+        |option: &str| site.replay(&format!("--pass-every 0s {option}"))["metrics"].clone();
+    let [whole, cut, stopped] = ["", "--average-until arrivals", "--until 100s"].map(metrics);
+    assert_eq!(whole["cpu_allocation"]["value"], 0.55);
+    assert_eq!(cut["cpu_allocation"]["value"], 0.5);
+    assert_eq!(cut["empty_machines"], stopped["empty_machines"]);
+    for key in ["wait_s", "makespan_s", "cpu_waiting", "task_hours_waited"] {
+        assert_eq!(cut[key], whole[key], "{key}");
+    }
+}
+
+#[test]
 fn failures_have_their_rates_and_are_the_same_under_every_policy() {
     let site = site("20:cpu=4", "id,submit,duration,tasks web,0,100d,8");
     let options = "--until 100d --racks 4 --machine-mtbf 2d --rack-mtbf 1d --repair-time 1m";

@@ -74,6 +74,33 @@ impl Group {
     }
 }
 
+/// The fields that hold an example, which may differ from seed to seed.
+const EXAMPLES: [&str; 8] =
+    ["names", "first", "first_refusal", "task", "value", "difference", "description", "cause"];
+
+impl Warning {
+    /// Returns a key that is equal for warnings about the same matter, whatever their counts and examples are.
+    #[must_use]
+    pub fn matter(&self) -> String {
+        if self.is_oracle() {
+            return self.sentence().into_owned();
+        }
+        let mut fields = self.fields();
+        fields.retain(|name, value| value.is_string() && !EXAMPLES.contains(&name.as_str()));
+        serde_json::Value::Object(fields).to_string()
+    }
+
+    /// Returns one sentence for warnings about the same [matter](Self::matter), with the examples of the first.
+    ///
+    /// # Panics
+    /// If there is no warning.
+    #[must_use]
+    pub fn merged(warnings: &[Self], spelling: Spelling) -> String {
+        let alike = warnings.iter().filter(|warning| are_alike(&warnings[0], warning));
+        merged_text(&alike.cloned().collect::<Vec<_>>(), spelling)
+    }
+}
+
 fn are_alike(first: &Warning, second: &Warning) -> bool {
     if std::mem::discriminant(first) != std::mem::discriminant(second)
         || first.sentence() != second.sentence()

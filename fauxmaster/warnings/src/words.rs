@@ -31,6 +31,8 @@ pub enum Spelling {
     CommandLine,
     /// As in `start="empty"`.
     Python,
+    /// As in `` `start: empty` ``, for the options of a study.
+    Study,
 }
 
 impl Spelling {
@@ -43,6 +45,11 @@ impl Spelling {
         match (self, value) {
             (Self::CommandLine, None | Some("true")) => format!("--{name}"),
             (Self::CommandLine, Some(value)) => format!("--{name} {value}"),
+            (Self::Study, None) => format!("`{name}`"),
+            (Self::Study, Some(value)) if value.contains([',', ':']) => {
+                format!("`{name}: {value:?}`")
+            }
+            (Self::Study, Some(value)) => format!("`{name}: {value}`"),
             (Self::Python, None) => keyword,
             (Self::Python, Some("true")) => format!("{keyword}=True"),
             (Self::Python, Some(value)) => format!("{keyword}={value:?}"),

@@ -236,6 +236,7 @@ impl From<StoredRecord> for Record {
             futile_round_count: 0,
             usage_read_us: 0,
             counted_windows: BTreeMap::new(),
+            at_end_of_averages: None,
         }
     }
 }

@@ -136,6 +136,9 @@ pub(crate) struct Record {
     pub counted_windows: BTreeMap<usize, Counted>,
     pub jobs: Jobs,
     pub collectors: Collectors,
+    /// The collectors as they were at [`Scenario::averages_end_us`](crate::Scenario), once that time has come.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_end_of_averages: Option<Box<Collectors>>,
 }
 
 /// What anybody may read.
@@ -241,6 +244,16 @@ impl Kernel<'_, '_> {
 
     /// Lets time pass in which nothing happens.
     pub(crate) fn advance(&mut self, to_us: u64) {
+        if let Some(end_us) = self.setup.scenario.averages_end_us
+            && (self.now_us + 1..=to_us).contains(&end_us)
+        {
+            self.move_clock(end_us);
+            self.end_averages();
+        }
+        self.move_clock(to_us);
+    }
+
+    fn move_clock(&mut self, to_us: u64) {
         if to_us > self.now_us {
             self.count_time_until(to_us);
             self.watchdog.clock_moved();

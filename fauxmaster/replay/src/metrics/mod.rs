@@ -56,6 +56,13 @@ enum Scope {
 }
 
 impl Metric {
+    /// Whether an idle cell moves the metric, so that it depends on when the replay ends. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_average_over_time(&self) -> bool {
+        collectors::AVERAGES_OVER_TIME.iter().any(|keys| keys.contains(&self.key))
+    }
+
     /// Returns the statistics of a metric that is a distribution, and the bands, classes or sizes that have values
     /// of their own.
     #[must_use]
@@ -202,6 +209,15 @@ impl Metrics {
         let absent = collectors::absent(source);
         all.retain(|key| absent.iter().all(|it| it.key != key));
         all
+    }
+
+    /// Replaces the averages over time with those of an earlier moment of the replay.
+    pub(crate) fn take_averages_from(&mut self, earlier: &Source<'_>) {
+        for (metric, whole) in METRICS.iter().zip(&mut self.0) {
+            if let Some(whole) = whole.as_mut().filter(|_| metric.is_average_over_time()) {
+                whole.value = (metric.compute)(earlier);
+            }
+        }
     }
 
     fn iter(&self) -> impl Iterator<Item = (&'static Metric, &Whole)> {

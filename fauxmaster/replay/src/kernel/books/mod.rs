@@ -249,6 +249,14 @@ impl Kernel<'_, '_> {
         }
     }
 
+    /// Keeps a copy of the collectors, from which the averages over time are then computed.
+    pub(super) fn end_averages(&mut self) {
+        if self.now_us > self.clock().warm_us {
+            self.read_usage();
+            self.record.at_end_of_averages = Some(Box::new(self.record.collectors.clone()));
+        }
+    }
+
     /// Returns how well the cell is packed now.
     fn read_packing(&mut self) -> Millionths {
         if let Some(meter) = &mut self.books.meter {

@@ -89,7 +89,16 @@ fn make_report(kernel: &Kernel<'_, '_>, tasks: TaskCounts) -> Report {
     let Setup { history, options, scenario, .. } = &kernel.setup;
     let collectors = &kernel.record.collectors;
     let source = source_of_metrics(kernel);
-    let metrics = Metrics::of(&source);
+    let mut metrics = Metrics::of(&source);
+    if let Some((all, end_us)) =
+        kernel.record.at_end_of_averages.as_deref().zip(scenario.averages_end_us)
+    {
+        metrics.take_averages_from(&Source {
+            all,
+            window_us: end_us - kernel.clock().warm_us,
+            ..source
+        });
+    }
     let count = |key| metrics.value(key).map(|value| value as u64);
     let share = |key| metrics.value(key).unwrap_or(0.0);
     let allocation = Pair { cpu: share("cpu_allocation"), memory: share("memory_allocation") };

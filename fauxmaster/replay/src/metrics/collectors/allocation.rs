@@ -20,6 +20,8 @@ pub(crate) struct Allocation {
 }
 
 impl Collector for Allocation {
+    const AVERAGES_OVER_TIME: &[&str] = &["cpu_allocation", "memory_allocation", "gpu_allocation"];
+
     const METRICS: &[Metric] = &[
         Metric {
             key: "cpu_allocation",

@@ -20,6 +20,8 @@ impl Averages {
 }
 
 impl Collector for Averages {
+    const AVERAGES_OVER_TIME: &[&str] = &["machine_exposure", "rack_exposure"];
+
     const METRICS: &[Metric] = &[
         Metric {
             key: "machine_exposure",

@@ -40,6 +40,9 @@ pub(crate) trait Collector: Default {
     /// Its metrics. A collector without any serves another view, such as the report's `bands`.
     const METRICS: &[Metric] = &[];
 
+    /// The keys of its metrics that are averages over time. `--average-until` may end these before the replay ends.
+    const AVERAGES_OVER_TIME: &[&str] = &[];
+
     /// Whether it hears the events of the warm-up too.
     const HEARS_WARM_UP: bool = false;
 
@@ -73,6 +76,7 @@ macro_rules! collectors {
             [$(if <$collector>::applies(from) { &[] } else { <$collector>::METRICS },)*].into_iter().flatten().collect()
         }
 
+        pub(super) const AVERAGES_OVER_TIME: &[&[&str]] = &[$(<$collector>::AVERAGES_OVER_TIME,)*];
         const LISTS: &[&[Metric]] = &[$(<$collector>::METRICS,)*];
         const METRIC_COUNT: usize = 0 $(+ <$collector>::METRICS.len())*;
     };

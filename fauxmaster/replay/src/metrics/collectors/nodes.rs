@@ -13,6 +13,8 @@ pub(crate) struct Nodes {
 }
 
 impl Collector for Nodes {
+    const AVERAGES_OVER_TIME: &[&str] = &["nodes", "nodes_in_use"];
+
     const METRICS: &[Metric] = &[
         Metric {
             key: "nodes",

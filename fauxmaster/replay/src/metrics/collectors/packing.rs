@@ -14,6 +14,9 @@ use crate::report::ratio;
 pub(crate) struct Averages(pub Millionths<u128>);
 
 impl Collector for Averages {
+    const AVERAGES_OVER_TIME: &[&str] =
+        &["stranded_cpu", "stranded_memory", "stranded_gpu", "fragmentation", "empty_machines"];
+
     const METRICS: &[Metric] = &[
         Metric {
             key: "stranded_cpu",

@@ -27,6 +27,8 @@ pub(crate) struct Work {
 }
 
 impl Collector for Schedulers {
+    const AVERAGES_OVER_TIME: &[&str] = &["scheduler_busyness"];
+
     const METRICS: &[Metric] = &[
         Metric {
             key: "scheduler_wait_s",

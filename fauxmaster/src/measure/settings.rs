@@ -1,0 +1,154 @@
+//! The settings of a run as they take effect: its options with all defaults, and what its policy brings with it.
+//!
+//! A study compares these to name the differences that its author did not ask for. A new option of a replay is among
+//! the settings without a change here. Only a rule that a policy can bring by itself needs a line in [`of_policy`].
+
+use std::collections::BTreeMap;
+
+use anyhow::Context;
+use cell::GPU_DEVICE;
+use clap::ValueEnum;
+use scheduler::internal::Preemption;
+use scheduler::{Policy, QueueOrder};
+use serde_json::Value;
+
+use super::{Input, Read, Setup, Shape};
+use crate::args::{PolicyArgs, QueueName};
+use crate::kube::real;
+use crate::ordered::LARGEST_FIRST;
+use crate::run::Run;
+
+/// Settings by the name of the option that sets them. An option that is off or unset is missing. `None` means that the
+/// user's own hook replaces the setting, so that it cannot be compared.
+pub type Settings = BTreeMap<String, Option<String>>;
+
+/// The options that a user always chooses, and that other options such as `--cluster` become a part of.
+const CHOSEN: [&str; 3] = ["trace", "policy", "seed"];
+
+/// Returns the options that make runs comparable, as names with values. Some runs cannot take all of them.
+#[must_use]
+pub fn comparable_defaults(setup: &Setup) -> Vec<[&'static str; 2]> {
+    let run = setup.replay();
+    // Under the master's rules, all built-in policies have one order already. An export brings the order of its replay.
+    let has_order = real::is_named(setup.policy())
+        || run.is_some_and(|run| {
+            run.is_recorded() || run.has_master_rules() || run.queue() != "policy"
+        });
+    let queue = (!has_order).then_some(["queue", "fifo"]);
+    queue.into_iter().chain(run.map(|_| ["average-until", "arrivals"])).collect()
+}
+
+/// Returns the settings of a run, or `None` for a recorded schedule, which has none. `custom` takes the place of the named
+/// policy.
+///
+/// # Errors
+/// If there is no such policy.
+pub fn settings_of(
+    setup: &Setup,
+    input: &Input,
+    custom: Option<Policy>,
+) -> anyhow::Result<Option<Settings>> {
+    let custom = setup.with_model_of_real(custom);
+    let (mut settings, policy) = match &setup.shape {
+        Shape::Replay(run) if run.is_recorded() => return Ok(None),
+        Shape::Replay(run) => {
+            let options = run.options(custom)?;
+            let has_gangs = input.history().context("a replay has a history")?.gangs;
+            (of_replay(run, &options, has_gangs), options.policy)
+        }
+        Shape::Pack(shape) => {
+            let policy = shape.options_with(custom)?.policy;
+            (of_packing(&shape.policy, shape.is_largest_first(), &policy), policy)
+        }
+        Shape::Compact(shape, _) => {
+            let policy = shape.options_with(custom)?.policy;
+            (of_packing(&shape.policy, shape.is_largest_first(), &policy), policy)
+        }
+    };
+    settings.extend(of_policy(&policy, input));
+    Ok(Some(settings))
+}
+
+fn of_replay(run: &Run, options: &replay::Options, has_gangs: bool) -> Settings {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let mut settings = Settings::new();
+    for (id, value) in run.to_json().into_iter().filter(|(id, _)| !CHOSEN.contains(&id.as_str())) {
+        let value = match value {
+            Value::Null | Value::Bool(false) => continue,
+            Value::Bool(true) => "on".to_owned(),
+            Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(","),
+            Value::Number(_) | Value::String(_) | Value::Object(_) => text(&value),
+        };
+        settings.insert(id.replace('_', "-"), Some(value));
+    }
+
+    let abilities = options.policy.abilities();
+    if run.queue() == "policy" {
+        let order = match () {
+            () if has_gangs => "fifo",
+            () if abilities.has_own_queue && !run.has_master_rules() => {
+                "fifo with Kubernetes' back-off"
+            }
+            () => name_of(options.queue),
+        };
+        settings.insert("queue".to_owned(), Some(order.to_owned()));
+    }
+    if run.reclaim.is_some() && !abilities.reclaims {
+        settings.insert("accounting".to_owned(), Some("limits".to_owned()));
+    }
+    settings
+}
+
+/// No default of a packing depends on another option, so only the queue can differ without a cause in the options.
+fn of_packing(args: &PolicyArgs, is_largest_first: bool, policy: &Policy) -> Settings {
+    let order = match args.queue {
+        _ if is_largest_first => Some(LARGEST_FIRST.to_owned()),
+        QueueName::Policy => Some(name_of(policy.queue).to_owned()),
+        named @ (QueueName::RoundRobin | QueueName::Fifo) => {
+            named.to_possible_value().map(|value| value.get_name().to_owned())
+        }
+    };
+    Settings::from([("queue".to_owned(), order)])
+}
+
+const fn name_of(order: QueueOrder) -> &'static str {
+    match order {
+        QueueOrder::RoundRobin => "round-robin",
+        QueueOrder::Fifo => "fifo",
+    }
+}
+
+/// Returns the rules that a policy brings beside its score.
+fn of_policy(policy: &Policy, input: &Input) -> Settings {
+    let abilities = policy.abilities();
+    let has_hook = |names| policy.hooks().is_some_and(|hooks| hooks.first_of(names).is_some());
+    let mut settings = Settings::new();
+    let mut set = |option: &str, value: Option<&str>| {
+        settings.insert(option.to_owned(), value.map(str::to_owned))
+    };
+
+    if has_hook(&["order", "schedule"]) {
+        set("queue", None);
+    }
+    if policy.preemption() == Preemption::Policy {
+        let rule = match () {
+            () if abilities.weighs_losses => "least loss",
+            () if abilities.plans => "borg",
+            () => "kubernetes",
+        };
+        set("preemption", (!has_hook(&["victims"])).then_some(rule));
+    }
+    if abilities.reads_pods && shares_gpus(input) {
+        set("whole-gpus", Some("on"));
+    }
+    settings
+}
+
+/// Whether some task asks for a part of a GPU.
+fn shares_gpus(input: &Input) -> bool {
+    let cell = match &input.0 {
+        Read::History(work) => &work.recording.cell,
+        Read::Moment(trace) => &trace.cell,
+    };
+    cell.tasks().any(|(.., task)| !task.limit.gpu.total().0.is_multiple_of(GPU_DEVICE.0))
+}
