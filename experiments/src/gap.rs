@@ -15,7 +15,6 @@ use traces::Trace;
 use crate::chart::{Axis, Chart, Mark, Series};
 use crate::number::{decimal, percent, signed};
 use crate::plan::Ratio;
-use crate::plot::Palette;
 use crate::presets::{Preset, Spec};
 use crate::run::Progress;
 use crate::study::runner::Runner;
@@ -293,7 +292,6 @@ impl Gap {
     /// Draws the machines that Borg's rule needs over the reservation ratio, if there is one.
     pub(crate) fn figure(&self) -> Option<Chart> {
         self.usage?;
-        let palette = Palette::by_name([BORG, KUBERNETES]);
         let point = |it: UsageRatio| {
             (f64::from(it.ram_permille) / 10.0, self.row(borg(Charge::Reclaimed(it))).machines_mean)
         };
@@ -301,10 +299,9 @@ impl Gap {
         curve.push((100.0, self.row(borg(Charge::Limits)).machines_mean));
         let level = self.row(kubernetes(Charge::Limits)).machines_mean;
         let lines = [
-            Series::new(format!("{BORG}, reclaiming"), Mark::Line, curve)
-                .coloured(palette.colour(BORG)),
+            Series::new(format!("{BORG}, reclaiming"), Mark::Line, curve).of_policy(BORG),
             Series::new(format!("{KUBERNETES}, by limits"), Mark::HorizontalRule, [(0.0, level)])
-                .coloured(palette.colour(KUBERNETES)),
+                .of_policy(KUBERNETES),
         ];
         let marks = MARKS.map(|(name, it)| {
             Series::new(

@@ -18,8 +18,8 @@ use crate::gpu::report::GpuReport;
 use crate::manifest::Manifest;
 use crate::number;
 use crate::plan::{CompareFlags, TRIALS_OF_THE_PAPER, TableKind};
-use crate::plot::{Figure, FigureKind, Palette, row_name};
-use crate::report::template::class;
+use crate::plot::{Figure, FigureKind, row_name};
+use crate::report::template::class_of;
 use crate::report::{Page, Provenance, ShownPolicy};
 use crate::results::{Pair, Results, RowResult, Table};
 use crate::run::Run;
@@ -48,16 +48,15 @@ pub fn page(
 
 /// Returns what the page shows of a comparison, and of the GPU report `gpu`.
 pub(crate) fn content(run: &Run, results: &Results, gpu: Option<&GpuReport>) -> Page {
-    let palette = Palette::of(results);
     let tables: Vec<TableView<'_>> =
-        results.tables.iter().map(|table| TableView::of(table, run, &palette)).collect();
+        results.tables.iter().map(|table| TableView::of(table, run)).collect();
     let flags = &run.plan.flags;
     let colours: BTreeMap<&str, String> =
-        results.policies().into_iter().map(|name| (name, class(palette.colour(name)))).collect();
+        results.policies().into_iter().map(|name| (name, class_of(name))).collect();
     let policies = results
         .policies()
         .into_iter()
-        .filter_map(|name| Some(ShownPolicy::new(name, find_policy(name).ok()?.about(), &palette)));
+        .filter_map(|name| Some(ShownPolicy::new(name, find_policy(name).ok()?.about())));
     let sweep_columns = results.sweep.iter().map(|point| {
         vec![
             format!("CPU {}", number::share(point.usage_ratio_cpu)),
@@ -161,7 +160,7 @@ struct PairView {
 }
 
 impl<'a> TableView<'a> {
-    fn of(table: &'a Table, run: &Run, palette: &Palette) -> Self {
+    fn of(table: &'a Table, run: &Run) -> Self {
         let measured = run.tables.iter().filter(|measured| measured.kind == table.kind);
         let rows = table
             .rows
@@ -171,12 +170,12 @@ impl<'a> TableView<'a> {
                 row,
                 name: &row.policy,
                 detail: detail(table.kind, row),
-                colour: class(palette.colour(&row.policy)),
+                colour: class_of(&row.policy),
                 is_best: row.id == table.best,
                 decisions_per_second: measured.pack.decisions_per_second,
             })
             .collect();
-        let view = |pair: &Pair| PairView::of(table, pair, palette);
+        let view = |pair: &Pair| PairView::of(table, pair);
         let against_best: Vec<PairView> = table.against_best().iter().map(view).collect();
         let all_pairs = if table.pairs.len() > against_best.len() {
             table.pairs.iter().map(view).collect()
@@ -200,9 +199,9 @@ impl<'a> TableView<'a> {
 }
 
 impl PairView {
-    fn of(table: &Table, pair: &Pair, palette: &Palette) -> Self {
+    fn of(table: &Table, pair: &Pair) -> Self {
         let (first, second) = (name_of(table, &pair.first), name_of(table, &pair.second));
-        let colour = table.row(&pair.first).map(|row| class(palette.colour(&row.policy)));
+        let colour = table.row(&pair.first).map(|row| class_of(&row.policy));
         let interval = match pair.interval {
             None => "needs at least two trials".to_owned(),
             Some(_) if pair.constant => "identical in every trial".to_owned(),

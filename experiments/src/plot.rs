@@ -9,10 +9,11 @@ pub mod over_time;
 
 use crate::answer::detail;
 use crate::chart::Chart;
+use crate::chart::look::Look;
 use crate::output::Output;
 use crate::plan::TableKind;
 use crate::results::{Results, RowResult, Table};
-use crate::svg::{Colour, Dash, POLICY_COLOUR_COUNT};
+use crate::svg::{Colour, Dash};
 
 /// Charts by the names of their SVG files.
 #[derive(Debug)]
@@ -88,60 +89,22 @@ pub fn figures(results: &Results) -> Vec<Figure> {
     Charts::of(results).figures()
 }
 
-/// Colours of policies.
+/// Colours of policies. A policy's colour follows from its name, so it is the same in all reports.
 #[derive(Clone, Debug)]
-pub struct Palette {
-    /// By the index of their colour; empty for a colour that nobody has.
-    policies: Vec<String>,
-}
-
-/// The policies that have a colour of their own on all pages, by its index. The control is grey.
-const OWNERS: [&str; POLICY_COLOUR_COUNT] = [
-    "borg-hybrid",
-    "best-fit",
-    "kube-default",
-    "e-pvm",
-    "kube-most-allocated",
-    "borg-hybrid+optimizer",
-    "fgd",
-    "random-fit",
-];
+#[non_exhaustive]
+pub struct Palette {}
 
 impl Palette {
     /// Gives a colour to every policy in the results.
     #[must_use]
-    pub fn of(results: &Results) -> Self {
-        Self::by_name(results.policies())
+    pub fn of(_results: &Results) -> Self {
+        Self {}
     }
 
-    /// Gives the usual policies their own colours, and others those that are left over.
-    pub(crate) fn by_name<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        let names: Vec<&str> =
-            names.into_iter().filter(|&name| name != replay::Scenario::RECORDED).collect();
-        let mut others = names.iter().copied().filter(|name| !OWNERS.contains(name));
-        let mut policies = OWNERS.map(|name| if names.contains(&name) { name } else { "" });
-        // Those of the best known policies are taken last.
-        for index in [6, 3, 4, 5, 7, 1, 2, 0] {
-            if policies[index].is_empty() {
-                policies[index] = others.next().unwrap_or_default();
-            }
-        }
-        Self { policies: policies.into_iter().chain(others).map(str::to_owned).collect() }
-    }
-
-    /// Whether a policy has a colour of its own on all pages.
-    pub(crate) fn knows(policy: &str) -> bool {
-        OWNERS.contains(&policy)
-    }
-
-    /// Returns the colour of a policy, or that of the first policy if the name is not in the
-    /// results.
+    /// Returns the colour of a policy.
     #[must_use]
     pub fn colour(&self, policy: &str) -> Colour {
-        if policy == replay::Scenario::RECORDED {
-            return Colour::Ink;
-        }
-        Colour::Policy(self.policies.iter().position(|name| name == policy).unwrap_or(0))
+        Look::of_policy(policy).colour
     }
 
     /// Returns the dashes of a row's line: solid for the first row of its policy in the table.
@@ -196,11 +159,6 @@ mod tests {
         let results = Results::of(&example::run());
         let palette = Palette::of(&results);
         assert_eq!(palette.colour("kube-default"), Colour::Policy(2));
-        let others = Palette::by_name(["kube-default", "mine", "borg-hybrid"]);
-        assert_eq!(
-            ["kube-default", "mine", "borg-hybrid"].map(|it| others.colour(it)),
-            [2, 6, 0].map(Colour::Policy)
-        );
         let systems = &results.tables[1];
         let dashes: Vec<Dash> =
             systems.rows.iter().map(|row| Palette::dash(systems, row)).collect();

@@ -28,9 +28,9 @@ pub enum Colour {
 }
 
 /// Colours of policies, on a light and on a dark background. The first seven are Okabe and Ito's
-/// without the yellow ("Color Universal Design", 2008), which is invisible on white; the last is a
-/// grey.
-const POLICY_COLOURS: [(&str, &str); 8] = [
+/// without the yellow ("Color Universal Design", 2008), which is invisible on white; the eighth is a
+/// grey. `chart::look` names them all.
+const POLICY_COLOURS: [(&str, &str); 14] = [
     ("#0072b2", "#4ba3dd"),
     ("#d55e00", "#f08243"),
     ("#009e73", "#2fbf95"),
@@ -39,6 +39,12 @@ const POLICY_COLOURS: [(&str, &str); 8] = [
     ("#3a9fd8", "#86ccf5"),
     ("#6a51a3", "#a894d6"),
     ("#6b7280", "#a3abb8"),
+    ("#882255", "#d9739f"),
+    ("#117733", "#5cc07a"),
+    ("#332288", "#9b90f0"),
+    ("#7f8c00", "#c2cf3d"),
+    ("#8c510a", "#cf9a55"),
+    ("#cc1122", "#ff6f77"),
 ];
 
 /// Number of different colours for policies. Further policies begin again with the first.

@@ -343,6 +343,9 @@ fn replayed(
     onlooker.meter.expect(minutes(end_us - began_us));
     let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
     let report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
-    let notes = traces::internal::own_findings(&work.recording).spelled_lines(Spelling::Python);
+    let notes = fauxmaster::notes::spelled_lines(
+        &traces::internal::own_findings(&work.recording),
+        Spelling::Python,
+    );
     Ok(Replayed { notes, ..onlooker.into_replayed(&report, &run.caveats(report.accounting))? })
 }

@@ -45,6 +45,8 @@ pub(crate) struct Interpreter {
     begin_run: Py<PyAny>,
     /// Returns a host that also has the policies in some files.
     with_files: Py<PyAny>,
+    /// Returns a host that also has the code in a study's folder.
+    with_stored_code: Py<PyAny>,
     shares_functions: bool,
     /// Shows a line.
     note: Py<PyAny>,
@@ -191,6 +193,21 @@ impl Host for Embedded {
     fn load_policies(&self, names: &[String], stores_inputs: bool) -> anyhow::Result<()> {
         let with_files = &self.loaded().interpreter.with_files;
         in_python(|py| self.replace(with_files.call1(py, (names, stores_inputs))?.extract(py)?))
+    }
+
+    fn load_stored_code(
+        &self,
+        folder: &Path,
+        text: &str,
+        names: &[String],
+        stores_inputs: bool,
+    ) -> anyhow::Result<()> {
+        let with_stored_code = &self.loaded().interpreter.with_stored_code;
+        in_python(|py| {
+            self.replace(
+                with_stored_code.call1(py, (folder, text, names, stores_inputs))?.extract(py)?,
+            )
+        })
     }
 
     fn shares_functions(&self) -> bool {

@@ -6,7 +6,8 @@
 use fauxmaster::metrics::distinct;
 
 use super::drawing::{Drawing, Shape, rectangle};
-use super::marks::{self, Frame, Look, SHADES, THIN};
+use super::look::{Choice, Look, PATTERN_COUNT};
+use super::marks::{self, Frame, SHADES, THIN};
 use super::medium::Medium;
 use super::scale::Scale;
 use super::{Axis, Chart, Datum, Mark, Panel, Series};
@@ -43,21 +44,39 @@ struct Sheet<'a> {
     drawing: Drawing,
     /// The first series of each name.
     legend: Vec<&'a Series>,
+    /// The look of each of these.
+    looks: Vec<Look>,
     shade: Option<Scale>,
     /// Number of values that are off their axes.
     hidden_count: usize,
 }
 
-pub(super) fn draw(chart: &Chart, medium: &Medium) -> Drawing {
+/// Returns the look of each series of a legend. One that would look like an earlier one gets the next free pattern.
+fn looks(legend: &[&Series]) -> Vec<Look> {
+    let mut looks: Vec<Look> = Vec::new();
+    for (place, series) in legend.iter().enumerate() {
+        let wanted = series.choice().or(Look { colour: Colour::Policy(place), pattern: place });
+        let mut others =
+            (0..PATTERN_COUNT).map(|step| Look { pattern: wanted.pattern + step, ..wanted });
+        looks.push(others.find(|look| !looks.contains(look)).unwrap_or(wanted));
+    }
+    looks
+}
+
+/// Draws a chart with a `note` below it.
+pub(super) fn draw(chart: &Chart, note: &str, medium: &Medium) -> Drawing {
     let all = || chart.panels.iter().flat_map(|panel| &panel.series);
     let names = distinct(all().map(|series| &series.name).filter(|name| !name.is_empty()));
     let values: Vec<f64> =
         all().flat_map(|series| &series.data).filter_map(|it| it.value).collect();
+    let legend: Vec<&Series> =
+        names.into_iter().filter_map(|name| all().find(|it| it.name == *name)).collect();
     let mut sheet = Sheet {
         chart,
         medium,
         drawing: Drawing { width: medium.width, em: medium.em, ..Drawing::default() },
-        legend: names.into_iter().filter_map(|name| all().find(|it| it.name == *name)).collect(),
+        looks: looks(&legend),
+        legend,
         shade: chart.shade.as_ref().map(|axis| Scale::of(axis, &values, false)),
         hidden_count: 0,
     };
@@ -68,8 +87,7 @@ pub(super) fn draw(chart: &Chart, medium: &Medium) -> Drawing {
         0 => String::new(),
         count => format!(" Off the axes, and not drawn: {}.", counted(count, "value")),
     };
-    let note = medium
-        .wrap(format!("{}{hidden}", chart.note).trim(), medium.width - 2.0 * EDGE * medium.em);
+    let note = medium.wrap(format!("{note}{hidden}").trim(), medium.width - 2.0 * EDGE * medium.em);
     y = sheet.lines((EDGE * medium.em, y), &note, Anchor::Start);
     let drawing = Drawing { height: (y + EDGE * medium.em).ceil(), ..sheet.drawing };
     // scripts/test.sh sets this variable, so every figure of every test is checked, in every medium.
@@ -91,8 +109,10 @@ impl Sheet<'_> {
     }
 
     fn look(&self, series: &Series) -> Look {
-        let pattern = self.legend.iter().position(|it| it.name == series.name).unwrap_or(0);
-        Look { colour: series.colour.unwrap_or(Colour::Policy(pattern)), pattern }
+        match self.legend.iter().position(|it| it.name == series.name) {
+            Some(place) => Choice { pattern: None, ..series.choice() }.or(self.looks[place]),
+            None => series.choice().or(Look { colour: Colour::Policy(0), pattern: 0 }),
+        }
     }
 
     fn legend(&mut self, top: f64) -> f64 {
@@ -120,7 +140,7 @@ impl Sheet<'_> {
             if series.mark == if is_y { Mark::VerticalRule } else { Mark::HorizontalRule } {
                 continue;
             }
-            for &Datum { x, y, x_error, y_error, value } in &series.data {
+            for &Datum { x, y, x_error, y_error, value, .. } in &series.data {
                 let (at, error) = if is_y { (y, y_error) } else { (x, x_error) };
                 // The end of a band may lie decades below everything else.
                 let error =

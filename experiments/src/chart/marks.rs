@@ -3,6 +3,7 @@
 use std::f64::consts::TAU;
 
 use super::drawing::{Drawing, rectangle};
+use super::look::Look;
 use super::scale::Scale;
 use super::{Datum, Mark, Series};
 use crate::svg::{Anchor, Colour, Point};
@@ -21,7 +22,7 @@ const DASHES: [&[f64]; 6] = [
     &[0.5, 0.18, 0.14, 0.18, 0.14, 0.18],
 ];
 
-/// Markers as regular polygons: corners, turn of the first one, radius in em, and whether they are filled.
+/// The markers that [`Marker`](super::look::Marker) names, as regular polygons: corners, turn of the first one, radius in em, and whether they are filled.
 const MARKERS: [(u8, f64, f64, bool); 7] = [
     (16, 0.0, 0.27, true),
     (4, 0.125, 0.36, false),
@@ -40,13 +41,6 @@ const SPAN_MIN: f64 = 0.3;
 
 /// Number of shades in a heat map.
 pub(super) const SHADES: u8 = 12;
-
-/// Colour, and the number of the dashes, marker and hatching.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Look {
-    pub colour: Colour,
-    pub pattern: usize,
-}
 
 /// The area within the axes of a panel.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +125,9 @@ pub(super) fn series(
                 .for_each(|it| marker(to, frame.at(it.x, it.y), look));
         }
         Mark::Points => shown.for_each(|it| point(to, frame, &dodged(frame, it, slot), look)),
-        Mark::Bars => shown.for_each(|it| bar(to, frame, &dodged(frame, it, slot), look, slot.1)),
+        Mark::Bars => {
+            shown.for_each(|it| bar(to, frame, &dodged(frame, it, slot), it.look.or(look), slot.1))
+        }
         Mark::Spans => {
             for (y, [from, until]) in shown.filter_map(|it| Some((it.y, it.x_error?))) {
                 let [(x, top), (end, bottom)] = [frame.at(from, y + 0.4), frame.at(until, y - 0.4)];

@@ -6,6 +6,7 @@
 //!
 //! - `scale`: from values to lengths, with ticks.
 //! - `layout`: legend, panels and labels for one `medium`, without `collisions`; `marks`: the series in a panel.
+//!   `look`: their colours and markers.
 //! - `drawing`: the shapes that these make, and their SVG; `pdf`: their PDF.
 //! - `data`: the CSV. [`table`]: tables as CSV and LaTeX.
 //!
@@ -16,6 +17,7 @@ mod collisions;
 mod data;
 mod drawing;
 mod layout;
+pub(crate) mod look;
 mod marks;
 mod medium;
 #[cfg(feature = "pdf")]
@@ -23,7 +25,9 @@ mod pdf;
 mod scale;
 pub mod table;
 
+use self::look::Choice;
 use self::medium::Medium;
+use self::table::caption_file;
 use crate::output::Output;
 use crate::svg::Colour;
 
@@ -31,7 +35,7 @@ use crate::svg::Colour;
 pub const HAS_PDF: bool = cfg!(feature = "pdf");
 
 /// Endings of the files of a figure.
-pub(crate) const ENDINGS: [&str; 4] = [".svg", ".csv", ".pdf", "-wide.pdf"];
+pub(crate) const ENDINGS: [&str; 5] = [".svg", ".csv", ".pdf", "-wide.pdf", ".caption.tex"];
 
 /// Panels whose largest values differ by more than this factor get their own scales. Our choice.
 const SPREAD_MAX: f64 = 20.0;
@@ -46,8 +50,11 @@ pub struct Chart {
     pub panels: Vec<Panel>,
     /// The scale of a heat map's shades.
     pub shade: Option<Axis>,
-    /// What is printed below the panels, such as the meaning of error bands.
+    /// What a reader has to know, such as the meaning of error bands. An SVG has it below the panels, and a PDF leaves it
+    /// to the caption.
     pub note: String,
+    /// The part of the note that stays in a PDF too, because the figure would mislead without it.
+    pub(crate) warning: String,
 }
 
 /// A pair of axes with its series.
@@ -118,6 +125,8 @@ pub struct Series {
     pub data: Vec<Datum>,
     /// What is written after each bar or point in a row; may be empty.
     pub(crate) texts: Vec<String>,
+    /// The number of its marker, dashes and hatching, if not that of its place in the legend.
+    pub(crate) pattern: Option<usize>,
 }
 
 /// A point of a series.
@@ -134,6 +143,8 @@ pub struct Datum {
     pub y_error: Option<[f64; 2]>,
     /// The value of a heat map's cell, or that at which a bar begins instead of 0.
     pub value: Option<f64>,
+    /// The look of a bar, where it is not that of its series.
+    pub(crate) look: Choice,
 }
 
 impl Datum {
@@ -190,6 +201,7 @@ impl Series {
             colour: None,
             data: data.into_iter().map(Into::into).collect(),
             texts: Vec::new(),
+            pattern: None,
         }
     }
 
@@ -197,6 +209,19 @@ impl Series {
     #[must_use]
     pub fn coloured(self, colour: Colour) -> Self {
         Self { colour: Some(colour), ..self }
+    }
+
+    /// Returns the series in the colour and with the marker of a policy.
+    pub(crate) fn of_policy(self, name: &str) -> Self {
+        self.with_look(Choice::of_policy(name))
+    }
+
+    pub(crate) fn with_look(self, Choice { colour, pattern }: Choice) -> Self {
+        Self { colour, pattern, ..self }
+    }
+
+    const fn choice(&self) -> Choice {
+        Choice { colour: self.colour, pattern: self.pattern }
     }
 }
 
@@ -258,17 +283,20 @@ impl Chart {
     /// Draws the chart for a page, light or dark.
     #[must_use]
     pub fn svg(&self) -> String {
-        layout::draw(self, &Medium::SCREEN).svg(&self.title, &self.note)
+        layout::draw(self, &self.note, &Medium::SCREEN).svg(&self.title, &self.note)
     }
 
     /// Makes `NAME.svg`, `NAME.csv`, and with [`HAS_PDF`] `NAME.pdf` for one column and `NAME-wide.pdf` for two.
+    /// A note becomes `NAME.caption.tex`.
     #[must_use]
     pub fn files(&self, name: &str) -> Vec<Output> {
         [vec![self.svg_file(name)], self.files_beside_svg(name)].concat()
     }
 
     pub(crate) fn files_beside_svg(&self, name: &str) -> Vec<Output> {
-        [vec![self.csv_file(name)], self.pdf_files(name)].concat()
+        let caption = (self.note != self.warning).then(|| caption_file(name, &self.note));
+        [vec![self.csv_file(name)], self.pdf_files(name, &self.warning), Vec::from_iter(caption)]
+            .concat()
     }
 
     pub(crate) fn svg_file(&self, name: &str) -> Output {
@@ -279,17 +307,18 @@ impl Chart {
         Output::fixed(format!("{name}.csv"), data::csv(self))
     }
 
+    /// Makes the PDFs, with a `note` below the panels.
     #[cfg(feature = "pdf")]
-    pub(crate) fn pdf_files(&self, name: &str) -> Vec<Output> {
+    pub(crate) fn pdf_files(&self, name: &str, note: &str) -> Vec<Output> {
         let file = |(end, medium)| {
-            let bytes = pdf::write(&layout::draw(self, &medium), &self.title);
+            let bytes = pdf::write(&layout::draw(self, note, &medium), &self.title);
             Output::fixed(format!("{name}{end}.pdf"), bytes)
         };
         [("", pdf::COLUMN), ("-wide", pdf::TWO_COLUMNS)].map(file).into()
     }
 
     #[cfg(not(feature = "pdf"))]
-    pub(crate) const fn pdf_files(&self, _: &str) -> Vec<Output> {
+    pub(crate) const fn pdf_files(&self, _: &str, _: &str) -> Vec<Output> {
         Vec::new()
     }
 }

@@ -103,7 +103,7 @@ fn everything_is_within_the_sheet_and_no_label_touches_another_in_any_medium() {
     let media = media.chain([pdf::COLUMN, pdf::TWO_COLUMNS]);
     let charts = || every_kind().into_iter().chain((0..300).map(random));
     for (medium, chart) in media.flat_map(|it| charts().map(move |chart| (it, chart))) {
-        let drawing = layout::draw(&chart, &medium);
+        let drawing = layout::draw(&chart, &chart.note, &medium);
         let check = |(x, y): (f64, f64), shape: &Shape| {
             let is_within =
                 (-0.01..=drawing.width + 0.01).contains(&x) && (0.0..=drawing.height).contains(&y);
@@ -124,7 +124,7 @@ fn everything_is_within_the_sheet_and_no_label_touches_another_in_any_medium() {
 
 #[test]
 fn lines_differ_without_their_colours() {
-    let shapes = layout::draw(&lines(), &Medium::SCREEN).shapes;
+    let shapes = layout::draw(&lines(), &lines().note, &Medium::SCREEN).shapes;
     let dashes = |wanted| {
         shapes.iter().find_map(|shape| match shape {
             Shape::Stroke { colour, dash, .. } if *colour == Colour::Policy(wanted) => Some(dash),

@@ -9,7 +9,6 @@ use super::results::{GpuResults, Point};
 use super::{GpuFlags, SEEDS_OF_THE_PAPER};
 use crate::manifest::Manifest;
 use crate::plot::Figure;
-use crate::plot::Palette;
 use crate::plot::arrivals::Measure;
 use crate::report::{Page, Provenance, ShownPolicy};
 use crate::shell::quoted;
@@ -54,10 +53,9 @@ pub fn page(
 pub(crate) fn content(results: &GpuResults, flags: &GpuFlags, related: Option<&str>) -> Page {
     let until = results.method.until_percent as usize;
     let most = results.rows.iter().map(|row| row.at(100).allocated.mean).fold(0.0, f64::max);
-    let palette = Palette::by_name(results.rows.iter().map(|row| row.policy.as_str()));
     let about = |name| find_policy(name).map_or("", |policy| policy.about());
     let rows = results.rows.iter().map(|row| RowView {
-        policy: ShownPolicy::new(&row.policy, about(&row.policy), &palette),
+        policy: ShownPolicy::new(&row.policy, about(&row.policy)),
         is_best: row.at(100).allocated.mean >= most,
         full: row.at(100),
         end: row.at(until),

@@ -1,7 +1,7 @@
 //! Figures of the GPU experiment: a measure against the GPU demand that has arrived. Each policy
 //! has a line, the mean over seeds, in a band from the lowest to the highest value of any seed.
 
-use super::{Charts, Figure, Palette};
+use super::{Charts, Figure};
 use crate::chart::{Axis, Chart, Datum, Mark, Series};
 use crate::gpu::results::{GpuResults, Over, Point};
 use crate::svg::Colour;
@@ -98,7 +98,6 @@ pub(crate) fn charts(results: &GpuResults) -> Charts {
 }
 
 fn chart(results: &GpuResults, measure: Measure) -> Chart {
-    let palette = Palette::by_name(results.rows.iter().map(|row| row.policy.as_str()));
     let until = results.method.until_percent as usize;
     let from = measure.first_percent(until);
     let series = results.rows.iter().map(|row| {
@@ -109,7 +108,7 @@ fn chart(results: &GpuResults, measure: Measure) -> Chart {
                 ..Datum::at(point.arrived_percent as f64, mean)
             }
         });
-        Series::new(&row.policy, Mark::Line, data).coloured(palette.colour(&row.policy))
+        Series::new(&row.policy, Mark::Line, data).of_policy(&row.policy)
     });
     // Everything that arrives is placed until nothing is free.
     let ideal = [from, 100, until].map(|at| (at as f64, 100_usize.saturating_sub(at) as f64));

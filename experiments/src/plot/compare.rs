@@ -1,6 +1,6 @@
 //! Figures and tables of a comparison by compaction.
 
-use super::{FigureKind, Palette, row_name};
+use super::{FigureKind, row_name};
 use crate::chart::table::Table as TextTable;
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::fill::{BIN_COUNT, Bin, CDF_STEPS};
@@ -11,14 +11,13 @@ use crate::svg::Colour;
 
 /// Returns a figure, if the results have what it shows.
 pub(super) fn chart(results: &Results, kind: FigureKind) -> Option<Chart> {
-    let palette = Palette::of(results);
     let table = |wanted| results.tables.iter().find(|table| table.kind == wanted);
     Some(match kind {
-        FigureKind::Machines(of) => machines(table(of)?, results.trace.machine_count, &palette),
-        FigureKind::Utilisation(of) => utilisation(table(of)?, &palette),
+        FigureKind::Machines(of) => machines(table(of)?, results.trace.machine_count),
+        FigureKind::Utilisation(of) => utilisation(table(of)?),
         FigureKind::Free(of) => free(table(of)?),
         FigureKind::Sweep if results.sweep.is_empty() => return None,
-        FigureKind::Sweep => sweep(results, table(TableKind::Reclaimed)?, &palette),
+        FigureKind::Sweep => sweep(results, table(TableKind::Reclaimed)?),
     })
 }
 
@@ -46,11 +45,11 @@ fn range(machines: &Machines) -> Option<[f64; 2]> {
 }
 
 /// A bar begins at the lower bound, so that its length means something although the axis does not begin at 0.
-fn machines(table: &Table, cell_size: usize, palette: &Palette) -> Chart {
+fn machines(table: &Table, cell_size: usize) -> Chart {
     let bars = (0_u32..).zip(&table.rows).map(|(at, row)| {
         let (x_error, value) = (range(&row.machines), Some(row.lower_bound.p90 as f64));
         let bar = Datum { x_error, value, ..Datum::at(row.machines.p90 as f64, at.into()) };
-        Series::new("", Mark::Bars, [bar]).coloured(palette.colour(&row.policy))
+        Series::new("", Mark::Bars, [bar]).of_policy(&row.policy)
     });
     let least = table.rows.iter().map(|row| row.lower_bound.p90).min().unwrap_or(0);
     let most = table.rows.iter().map(|row| row.machines.max).max().unwrap_or(0);
@@ -71,14 +70,14 @@ fn machines(table: &Table, cell_size: usize, palette: &Palette) -> Chart {
     }
 }
 
-fn utilisation(table: &Table, palette: &Palette) -> Chart {
+fn utilisation(table: &Table) -> Chart {
     let panel = |name: &str, cdf: fn(&RowResult) -> &Vec<f64>| {
         let series = table.rows.iter().map(|row| {
             let point = |(step, share): (usize, &f64)| {
                 (100.0 * step as f64 / CDF_STEPS as f64, 100.0 * share)
             };
             Series::new(row_name(table, row), Mark::Line, cdf(row).iter().enumerate().map(point))
-                .coloured(palette.colour(&row.policy))
+                .of_policy(&row.policy)
         });
         Panel::new(
             name,
@@ -124,7 +123,7 @@ fn free(table: &Table) -> Chart {
     }
 }
 
-fn sweep(results: &Results, table: &Table, palette: &Palette) -> Chart {
+fn sweep(results: &Results, table: &Table) -> Chart {
     let series = table.rows.iter().map(|row| {
         let data = (0_u32..).zip(&results.sweep).map(|(at, point)| {
             // A row that charges limits ran once, because it does not depend on the ratio.
@@ -132,7 +131,7 @@ fn sweep(results: &Results, table: &Table, palette: &Palette) -> Chart {
             let machines = own.map_or(&row.machines, |own| &own.machines);
             Datum { y_error: range(machines), ..Datum::at(at.into(), machines.p90 as f64) }
         });
-        Series::new(row_name(table, row), Mark::Line, data).coloured(palette.colour(&row.policy))
+        Series::new(row_name(table, row), Mark::Line, data).of_policy(&row.policy)
     });
     let ratios = results
         .sweep

@@ -8,7 +8,7 @@ use fauxmaster::internal::{Focus, title};
 use replay::metrics::{Unit, WIDTHS};
 use replay::{Point as Moment, Report};
 
-use super::{Charts, Figure, Palette};
+use super::{Charts, Figure};
 use crate::chart::{Axis, Chart, Mark, Panel, Series};
 use crate::replay::results::ReplayResults;
 use crate::replay::verdict::{decisive, row_of};
@@ -104,10 +104,9 @@ type Points = Vec<(f64, f64)>;
 
 pub(crate) fn charts(results: &ReplayResults) -> Charts {
     let rows = results.shown(results.highest());
-    let palette = Palette::by_name(rows.iter().map(|row| row.policy.as_str()));
     let series = |mark, data: &dyn Fn(usize, &Report) -> Points| -> Vec<Series> {
         let all = rows.iter().enumerate().map(|(index, row)| {
-            Series::new(&row.policy, mark, data(index, row)).coloured(palette.colour(&row.policy))
+            Series::new(&row.policy, mark, data(index, row)).of_policy(&row.policy)
         });
         all.filter(|series| !series.data.is_empty()).collect()
     };
@@ -218,7 +217,8 @@ pub(crate) fn charts(results: &ReplayResults) -> Charts {
         let y = Axis::linear(format!("{} ({unit})", title(first.metric.label, first.statistic)));
         all.push((BY_LOAD, Chart::single(Axis::linear("Offered load (%)"), y, lines)));
     }
-    let noted = |chart| Chart { note: results.oracles().unwrap_or_default(), ..chart };
+    let oracles = results.oracles().unwrap_or_default();
+    let noted = |chart| Chart { note: oracles.clone(), warning: oracles.clone(), ..chart };
     Charts(all.into_iter().map(|(name, chart)| (name.to_owned(), noted(chart))).collect())
 }
 

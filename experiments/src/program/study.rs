@@ -110,6 +110,18 @@ impl Host for Program {
         interpreter().map_or(Ok(()), |interpreter| interpreter.load_policies(names, stores_inputs))
     }
 
+    fn load_stored_code(
+        &self,
+        folder: &Path,
+        text: &str,
+        names: &[String],
+        stores_inputs: bool,
+    ) -> anyhow::Result<()> {
+        interpreter().map_or(Ok(()), |interpreter| {
+            interpreter.load_stored_code(folder, text, names, stores_inputs)
+        })
+    }
+
     fn shares_functions(&self) -> bool {
         interpreter().is_some_and(Host::shares_functions)
     }

@@ -16,9 +16,8 @@ use super::table::tables;
 #[doc(hidden)]
 pub use crate::compat::page;
 use crate::number;
-use crate::plot::Palette;
 use crate::plot::over_time::captions;
-use crate::report::template::class;
+use crate::report::template::class_of;
 use crate::report::{Page, ShownPolicy};
 use crate::shell::quoted;
 use crate::trace_facts::short_source;
@@ -28,9 +27,8 @@ const TEMPLATE: &str = include_str!("../../templates/replay.html");
 /// Returns what the page shows of the results.
 pub(crate) fn content(results: &ReplayResults, design: &ReplayDesign) -> Page {
     let (run, rows) = (design.config.clone().unchecked(&design.policies), &results.highest().rows);
-    let palette = Palette::by_name(rows.iter().map(|row| row.policy.as_str()));
     let colours: BTreeMap<_, _> =
-        rows.iter().map(|it| (&it.policy, class(palette.colour(&it.policy)))).collect();
+        rows.iter().map(|it| (&it.policy, class_of(&it.policy))).collect();
     let policies = rows.iter().enumerate().map(|(at, row)| {
         let names = Vec::from_iter(design.policies.iter().filter(|it| *it != Scenario::RECORDED));
         let of_policy = find_policy(names[at % names.len()]).map_or(
@@ -53,7 +51,7 @@ pub(crate) fn content(results: &ReplayResults, design: &ReplayDesign) -> Page {
             Some(of_queue) => format!("{of_policy}; {}", of_queue.trim_end_matches('.')),
             None => of_policy.to_owned(),
         };
-        ShownPolicy::new(&row.policy, &about, &palette)
+        ShownPolicy::new(&row.policy, &about)
     });
     let definitions =
         METRICS.iter().map(|it| (it.label, it.definition, amount(it.negligible, it.unit)));

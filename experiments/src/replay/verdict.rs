@@ -13,7 +13,7 @@ use super::results::LoadResults;
 /// A job that waits no longer has only waited for the next pass.
 pub(crate) const QUEUED_S_MIN: f64 = 2.0;
 
-pub(crate) const NOBODY_QUEUED: &str = "no job ever queued, so waits cannot tell schedulers apart: check the cluster, or raise the load with --offered-load";
+const NOBODY_QUEUED: &str = "no job ever queued, so waits cannot tell schedulers apart: check the cluster, or raise the load with --offered-load";
 
 /// Greatest factor between the mean waits, and least rank correlation, of a replay that is close to its record and of one
 /// that resembles it. Our choices; a model of Slurm reaches 0.88 against itself with slightly other run times.

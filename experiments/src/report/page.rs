@@ -10,9 +10,9 @@ use minijinja::value::Serde;
 use serde::Serialize;
 
 use super::Provenance;
-use super::template::{class, environment, style};
+use super::template::{class_of, environment, style};
 use crate::output::{Output, PAGE};
-use crate::plot::{Figure, Palette};
+use crate::plot::Figure;
 
 /// The maximum length of a list of warnings, missing runs or input files on a page.
 pub(crate) const LINES_MAX: usize = 20;
@@ -117,7 +117,7 @@ pub(crate) struct ShownPolicy {
 
 impl ShownPolicy {
     /// Describes a policy, in the colour that it has in the figures. `about` has no full stop.
-    pub(crate) fn new(name: &str, about: &str, palette: &Palette) -> Self {
-        Self { name: name.to_owned(), about: about.to_owned(), colour: class(palette.colour(name)) }
+    pub(crate) fn new(name: &str, about: &str) -> Self {
+        Self { name: name.to_owned(), about: about.to_owned(), colour: class_of(name) }
     }
 }

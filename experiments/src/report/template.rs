@@ -3,6 +3,7 @@
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior};
 
+use crate::chart::look::Look;
 use crate::number;
 use crate::svg::{Colour, POLICY_COLOUR_COUNT};
 
@@ -36,8 +37,8 @@ pub(crate) fn style() -> String {
 }
 
 /// Returns the CSS class of a policy's colour.
-pub(crate) fn class(colour: Colour) -> String {
-    match colour {
+pub(crate) fn class_of(policy: &str) -> String {
+    match Look::of_policy(policy).colour {
         Colour::Policy(index) => format!("c{}", index % POLICY_COLOUR_COUNT),
         Colour::Ground | Colour::Ink | Colour::Muted | Colour::Grid | Colour::Shade => {
             "c0".to_owned()

@@ -11,6 +11,7 @@ use anyhow::{Context, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::host::Host;
+use super::inputs::or_stored_in;
 use super::lab::Lab;
 use super::plan::{VERSION, read_json};
 use super::runner::{Job, Origin, What};
@@ -118,7 +119,9 @@ impl Bundle {
     /// # Errors
     /// If results cannot be written.
     pub fn run(&self, host: &dyn Host) -> anyhow::Result<bool> {
-        let (lab, store) = (Lab::new(host, &self.folder)?, Store { folder: self.folder.clone() });
+        let (mut lab, store) =
+            (Lab::new(host, &self.folder)?, Store { folder: self.folder.clone() });
+        lab.substitute = or_stored_in(&self.folder, lab.substitute);
         let is_there = std::env::set_current_dir(&self.directory);
         let preset = OnceLock::new();
         let run = |what: &What| {

@@ -44,7 +44,7 @@ fn values(
         .is_some_and(|factor| caption_shows_level(&study.study, &study.design.factors[factor]));
     let one = |&configuration: &usize| {
         let level = || Some(study.design.level(configuration, factor?).to_owned());
-        let of_option = known.value(name, &study.requests[configuration].arguments);
+        let of_option = known.value(name, study.shown_arguments(configuration));
         let whole = of_option.filter(|_| !shows_level).or_else(level)?;
         let value = match part {
             Some(part) => {
@@ -59,7 +59,7 @@ fn values(
 
 /// Returns a sentence with the options that all these configurations were given.
 pub(super) fn common_options(study: &Planned, configurations: &[usize]) -> String {
-    let arguments = |at: usize| &study.requests[configurations[at]].arguments;
+    let arguments = |at: usize| study.shown_arguments(configurations[at]);
     let is_common = |it: &&String| (1..configurations.len()).all(|at| arguments(at).contains(it));
     let common: Vec<&str> =
         arguments(0).iter().filter(is_common).map(|it| it.trim_start_matches('-')).collect();

@@ -19,6 +19,12 @@ const SEED_COUNT: u64 = 5;
 const RESERVED: [&str; 10] =
     ["seed", "seeds", "metric", "value", "baseline", "mean", "low", "high", "covers", "censored"];
 
+/// The columns that version 2 has added.
+const RESERVED_SINCE_2: [&str; 4] = ["ratio", "seeds_lower", "seeds_higher", "significant"];
+
+/// Stands for the seed of a run in the value of an option.
+const SEED: &str = "${seed}";
+
 /// Something that is varied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Factor {
@@ -52,6 +58,31 @@ pub(super) struct Setting {
     pub value: Value,
     /// The field that it comes from.
     pub field: String,
+}
+
+impl Setting {
+    /// Returns the setting with a value whose placeholders are filled in.
+    fn with_value(&self, mut value: Value) -> Self {
+        // Options parse their own text, but a parameter that is `${NAME}` needs the level's type back.
+        if parameter_name(&self.name).is_some() && value != self.value {
+            value =
+                value.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or(value);
+        }
+        Self { value, ..self.clone() }
+    }
+
+    pub(super) fn uses_seed(&self) -> bool {
+        self.value.to_string().contains(SEED)
+    }
+
+    /// Puts a seed, or a word for it, in the place of `${seed}`. Neither may need an escape in JSON.
+    pub(super) fn with_seed(&self, seed: &str) -> Self {
+        let json = self.value.to_string().replace(SEED, seed);
+        match serde_json::from_str(&json) {
+            Ok(value) if self.uses_seed() => self.with_value(value),
+            Ok(_) | Err(_) => self.clone(),
+        }
+    }
 }
 
 /// The levels of some factors that are wanted.
@@ -204,7 +235,9 @@ fn levels_of(
         Value::Array(_) if option.is_none() && !is_only_variable => {
             return mistake(field, known.unknown(name));
         }
-        _ if RESERVED.contains(&name) => {
+        _ if RESERVED.contains(&name)
+            || !study.version.is_first() && RESERVED_SINCE_2.contains(&name) =>
+        {
             return mistake(field, "another column of the results has this name");
         }
         Value::Array(values) => {
@@ -342,21 +375,11 @@ impl Design {
         for setting in common {
             all.entry(&setting.name).or_insert(setting);
         }
-        let filled = |it: &Setting| {
-            let mut value = self.fill(&it.value, levels, &it.field)?;
-            // Options parse their own text, but a parameter that is `${NAME}` needs the level's type back.
-            if parameter_name(&it.name).is_some() && value != it.value {
-                value = value
-                    .as_str()
-                    .and_then(|text| serde_json::from_str(text).ok())
-                    .unwrap_or(value);
-            }
-            Ok(Setting { value, ..it.clone() })
-        };
+        let filled = |it: &Setting| Ok(it.with_value(self.fill(&it.value, levels, &it.field)?));
         all.into_values().map(filled).collect()
     }
 
-    /// Puts levels in the place of `${NAME}`.
+    /// Puts levels in the place of `${NAME}`. `${seed}` stays for [`Setting::with_seed`].
     fn fill(&self, value: &Value, levels: &[usize], field: &str) -> Result<Value, Mistake> {
         Ok(match value {
             Value::String(text) => {
@@ -366,8 +389,13 @@ impl Design {
                     let Some((name, rest)) = part.split_once('}') else {
                         return mistake(field, "`${` lacks its `}`");
                     };
-                    let factor = self.factor(name, field)?;
-                    filled += &self.factors[factor].levels[levels[factor]];
+                    filled += match name {
+                        "seed" => SEED,
+                        _ => {
+                            let factor = self.factor(name, field)?;
+                            &self.factors[factor].levels[levels[factor]]
+                        }
+                    };
                     filled += rest;
                 }
                 Value::String(filled)
@@ -415,6 +443,24 @@ impl Design {
             .join(", ")
     }
 
+    /// Names some configurations in messages: by the levels of one factor if these select them, or else one by one.
+    pub(super) fn describe(&self, configurations: &BTreeSet<usize>) -> String {
+        let level =
+            |configuration: usize, factor: usize| self.configurations[configuration][factor];
+        for factor in 0..self.factors.len() {
+            let levels: BTreeSet<usize> =
+                configurations.iter().map(|&own| level(own, factor)).collect();
+            let selected =
+                (0..self.configurations.len()).filter(|&any| levels.contains(&level(any, factor)));
+            if selected.count() == configurations.len() {
+                return listed(
+                    levels.into_iter().map(|level| self.spoken(factor, level)).collect(),
+                );
+            }
+        }
+        listed(configurations.iter().map(|&configuration| self.name(configuration)).collect())
+    }
+
     /// Names a configuration in messages.
     pub(super) fn name(&self, configuration: usize) -> String {
         let levels = self
@@ -423,6 +469,19 @@ impl Design {
             .enumerate()
             .map(|(factor, it)| format!("{}={}", it.name, self.level(configuration, factor)));
         levels.collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// Joins the first few names, and counts the others.
+pub(super) fn listed(mut names: Vec<String>) -> String {
+    const NAMED_MAX: usize = 4;
+    if names.len() > NAMED_MAX {
+        let others = names.split_off(NAMED_MAX - 1);
+        names.push(format!("{} more", others.len()));
+    }
+    match names.split_last() {
+        Some((last, first @ [_, ..])) => format!("{} and {last}", first.join(", ")),
+        _ => names.concat(),
     }
 }
 

@@ -10,11 +10,12 @@ use fauxmaster::metrics::distinct;
 use super::figure::{Group, Layout, Part};
 use super::file::{Error, Kind, Names, Reference, Scales, Statistic};
 use super::labels::Labels;
+use super::looks;
 use super::results::{Results, Sample};
 use super::view::{Caveats, Metric, Note, SeedsShown, Summary};
+use crate::chart::look::Choice;
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::number::{decimal, signed};
-use crate::plot::Palette;
 use crate::svg::Colour;
 
 /// Most characters in the names of all bars for which they stand upright in a column of a paper.
@@ -69,15 +70,6 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     };
     let (data, mut painter) = (painter(true).chart(), painter(false));
     let mut shown = painter.chart();
-    // The usual policies have their colours from other pages.
-    let all = || data.panels.iter().flat_map(|it| &it.series);
-    let names = distinct(all().filter(|it| it.colour.is_none()).map(|it| it.name.as_str()));
-    if names.iter().any(|name| Palette::knows(name)) {
-        let palette = Palette::by_name(names);
-        for (series, stored) in shown.panels.iter_mut().flat_map(|it| &mut it.series).zip(all()) {
-            series.colour = series.colour.or(Some(palette.colour(&stored.name)));
-        }
-    }
     let kind = layout.figure.kind;
     let summarised = |errors| SeedsShown::Summarised { errors };
     let (seeds, error) = match (kind, layout.panels[0].metrics[0].quantity.form) {
@@ -159,6 +151,32 @@ impl Painter<'_> {
             false => self.labels.metric(metric),
         });
         group.levels.iter().map(level).chain(metric).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the look of a series, which is the same in all panels.
+    fn look(&self, group: &Group) -> Choice {
+        let all: Vec<&Group> = self.layout.panels.iter().flat_map(|part| &part.series).collect();
+        let groups = all.iter().map(|group| looks::Group {
+            levels: group.levels.clone(),
+            configurations: &group.configurations,
+        });
+        let choices = looks::of_groups(self.results.study, &groups.collect::<Vec<_>>());
+        all.iter()
+            .position(|&other| std::ptr::eq(other, group))
+            .map_or_else(Choice::default, |place| choices[place])
+    }
+
+    /// Returns the look of each bar of a panel with one series. Several series have a look each instead.
+    fn looks_of_bars(&self, part: &Part, group: &Group, factor: usize) -> Vec<Choice> {
+        if self.layout.figure.kind != Kind::Bars || part.series.len() > 1 {
+            return vec![Choice::default(); group.configurations.len()];
+        }
+        let study = self.results.study;
+        let bars = group.configurations.chunks(1).map(|configurations| looks::Group {
+            levels: vec![(factor, study.design.configurations[configurations[0]][factor])],
+            configurations,
+        });
+        looks::of_groups(study, &bars.collect::<Vec<_>>())
     }
 
     /// Returns the title of a panel.
@@ -274,7 +292,11 @@ impl Painter<'_> {
             axis => axis,
         };
         let mut each = |one: fn(&mut Self, &Part, &Group) -> Series| {
-            part.series.iter().map(|it| one(self, part, it)).collect::<Vec<_>>()
+            let styled = |group| match one(self, part, group) {
+                series if series.colour.is_some() => series,
+                series => series.with_look(self.look(group)),
+            };
+            part.series.iter().map(styled).collect::<Vec<_>>()
         };
         let (series, x, y) = match (layout.figure.kind, layout.x, part.metrics[0].quantity.form) {
             (Kind::Heatmap, ..) => {
@@ -367,13 +389,15 @@ impl Painter<'_> {
     fn over_factor(&mut self, part: &Part, group: &Group) -> Series {
         let (design, factor) = (&self.results.study.design, self.layout.x.unwrap_or(0));
         let (places, mut data) = (self.places("x", factor).0, Vec::new());
-        for &configuration in &group.configurations {
+        for (&configuration, look) in
+            group.configurations.iter().zip(self.looks_of_bars(part, group, factor))
+        {
             let metric = &part.metrics[group.metric];
             let (x, sample) = (
                 places[design.configurations[configuration][factor]],
                 self.sample(configuration, metric),
             );
-            data.push(self.datum(x, &sample, Some(metric)));
+            data.push(Datum { look, ..self.datum(x, &sample, Some(metric)) });
         }
         data.sort_by(|a, b| a.x.total_cmp(&b.x));
         Series::new(
@@ -500,14 +524,11 @@ impl Painter<'_> {
                         .last()
                         .map_or(0.0, |it| it.1 * y_scale)
                 };
-                let is_bootstrap = self.results.study.requests[configuration].is_bootstrap();
                 self.datum(
                     x * x_scale,
                     &Sample {
                         values: curves.iter().map(at).collect(),
-                        is_bootstrap,
-                        is_censored: false,
-                        ..Sample::default()
+                        ..Sample::of(self.results.study, configuration)
                     },
                     (!is_cdf).then_some(metric),
                 )
@@ -530,10 +551,9 @@ fn lying(mut panel: Panel) -> Panel {
     for series in &mut panel.series {
         series.mark =
             if series.mark == Mark::HorizontalRule { Mark::VerticalRule } else { series.mark };
-        series
-            .data
-            .iter_mut()
-            .for_each(|it| *it = Datum { x_error: it.y_error, ..Datum::at(it.y, it.x) });
+        series.data.iter_mut().for_each(|it| {
+            *it = Datum { x_error: it.y_error, look: it.look, ..Datum::at(it.y, it.x) }
+        });
     }
     Panel { x: panel.y, y: panel.x, ..panel }
 }

@@ -1,6 +1,7 @@
 //! A study as its file has it. The doc comments of these types are the descriptions in the JSON Schema.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use fauxmaster::measure::Command;
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::variables::Release;
+use crate::chart::look::{Hue, Marker};
 
 /// Names with values, in the order of the file.
 pub(super) type Map = serde_json::Map<String, Value>;
@@ -19,6 +21,11 @@ pub(super) type Map = serde_json::Map<String, Value>;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Study {
+    /// The version of the study's defaults: 1 or 2. Write 2 in a new study. It gives all policies one queue order, ends
+    /// averages over time with the arrivals, and has confidence intervals that respect skew. The default is 1.
+    #[serde(default, skip_serializing_if = "Version::is_first")]
+    #[schemars(with = "u8", range(min = 1, max = 2))]
+    pub version: Version,
     /// The title of the HTML report.
     pub title: Option<String>,
     /// An introductory paragraph below the report's title.
@@ -26,7 +33,7 @@ pub(super) struct Study {
     /// The `fauxmaster` command that each run executes.
     pub run: Run,
     /// Command options for all runs, without the leading `--`. In a value, ${NAME} is replaced by the run's level of
-    /// the factor NAME.
+    /// the factor NAME, and ${seed} by the run's seed.
     #[serde(default)]
     pub options: Map,
     /// The factors to vary, each with its levels (values). A factor can be a command option with a list of values, or
@@ -60,7 +67,12 @@ pub(super) struct Study {
     /// key FACTOR=LEVEL to rename a level of only one factor. CSV files keep the original names.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub labels: Map,
-    /// Where PDF and LaTeX output puts the note that explains the seeds and intervals. The default is `below`.
+    /// The colours and markers of levels in figures, such as `mine: { colour: red, marker: diamond }`. The keys are
+    /// those of `labels`. By default, a policy's colour and marker follow from its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub styles: BTreeMap<String, Style>,
+    /// Where PDF and LaTeX output puts the note that explains the seeds and intervals. By default, the note of a figure
+    /// goes into its caption, and that of a table stands below the table.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<Notes>,
     /// Settings that `--quick` overrides to run a smaller version of the study.
@@ -68,6 +80,50 @@ pub(super) struct Study {
     /// The last release whose options a variable of the same name sets.
     #[serde(skip)]
     pub read_as: Release,
+}
+
+/// The defaults with which a study is read. A version never changes its results.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "u64", into = "u64")]
+pub(super) enum Version {
+    #[default]
+    First = 1,
+    Second = 2,
+}
+
+impl Version {
+    pub(super) fn is_first(&self) -> bool {
+        *self == Self::First
+    }
+}
+
+impl TryFrom<u64> for Version {
+    type Error = String;
+
+    fn try_from(number: u64) -> Result<Self, String> {
+        match number {
+            1 => Ok(Self::First),
+            2 => Ok(Self::Second),
+            _ => Err(format!("this program knows the versions 1 and 2, and not {number}")),
+        }
+    }
+}
+
+impl From<Version> for u64 {
+    fn from(version: Version) -> Self {
+        version as Self
+    }
+}
+
+/// The look of a level in figures.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Style {
+    /// The colour of the level's lines, markers and bars.
+    #[serde(alias = "color")]
+    pub colour: Option<Hue>,
+    /// The marker of the level's points. It also chooses the dashes of lines and the hatching of bars.
+    pub marker: Option<Marker>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -370,6 +426,8 @@ pub struct Source {
     lines: Lines,
     /// The field of that file from which the study was made, if it is not the whole.
     within: Option<String>,
+    /// The file that the study was read from.
+    pub(super) path: Option<PathBuf>,
 }
 
 /// Reads a document. Messages name `file` and lines only if there is one.
@@ -407,7 +465,7 @@ impl Source {
     /// If it cannot be read or is no study; the message names line and field.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let (file, text) = jobfile::read_text(path).map_err(anyhow::Error::msg)?;
-        Self::parse(Some(file), text)
+        Ok(Self { path: Some(path.to_owned()), ..Self::parse(Some(file), text)? })
     }
 
     /// Reads a text. Messages name `file` and lines only if there is one.
@@ -417,7 +475,7 @@ impl Source {
     pub fn parse(file: Option<String>, text: String) -> anyhow::Result<Self> {
         let (study, lines) =
             parse(file.as_ref(), &text, "a study, which begins like `run: replay`")?;
-        Ok(Self { file, text, study, lines, within: None })
+        Ok(Self { file, text, study, lines, within: None, path: None })
     }
 
     /// Lets messages point to the field of another file, from which the study was made.

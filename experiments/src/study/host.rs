@@ -53,6 +53,19 @@ pub trait Host: Debug + Sync {
         Ok(())
     }
 
+    /// Does the same for a study whose `text` lies in a `folder` with stored code. The policies and metric functions that
+    /// the study names and that exist nowhere else come from there. It may change the working directory. This is unstable.
+    #[doc(hidden)]
+    fn load_stored_code(
+        &self,
+        _folder: &Path,
+        _text: &str,
+        names: &[String],
+        stores_inputs: bool,
+    ) -> anyhow::Result<()> {
+        self.load_policies(names, stores_inputs)
+    }
+
     /// Whether runs share a function that may keep state, so that they should take turns. This is unstable.
     #[doc(hidden)]
     fn shares_functions(&self) -> bool {

@@ -111,6 +111,25 @@ pub(super) fn copies_in(folder: &Path, inputs: &[Input]) -> Substitute {
     })
 }
 
+/// Lets readers fall back on a study's folder: on its data frames, and on its copy of each file that does not exist here.
+pub(super) fn or_stored_in(folder: &Path, first: Substitute) -> Substitute {
+    let frames = frames_in(folder, None);
+    let folder = folder.to_owned();
+    Arc::new(move |path| {
+        let is_missing = || path.file_name().is_some() && !original_of(path).exists();
+        let copy = || Some(folder.join(copy_of(path))).filter(|copy| copy.exists() && is_missing());
+        first(path).or_else(|| frames(path)).or_else(copy)
+    })
+}
+
+/// Returns the place of a file outside any study's folder. [`input_path`] would ask the substitute.
+pub(super) fn original_of(path: &Path) -> PathBuf {
+    match path.strip_prefix("~").ok().zip(std::env::home_dir()) {
+        Some((rest, home)) => home.join(rest),
+        None => path.to_owned(),
+    }
+}
+
 impl Input {
     /// Describes a file that the options of a study name.
     pub(super) fn of_option(
@@ -121,8 +140,8 @@ impl Input {
         let name = path.to_string_lossy().into_owned();
         let frame = frames(path);
         let (kind, copy) = match frame {
-            Some(_) => (Kind::DataFrame, Some(name.clone())),
-            None => {
+            Some(_) if path.starts_with(FRAMES) => (Kind::DataFrame, Some(name.clone())),
+            Some(_) | None => {
                 (Kind::OfOption, is_stored.then(|| copy_of(path).to_string_lossy().into_owned()))
             }
         };
@@ -141,7 +160,7 @@ impl Input {
         Some(folder.join(self.copy.as_ref()?)).filter(|copy| copy.is_file())
     }
 
-    fn is_at(&self, path: &Path) -> bool {
+    pub(super) fn is_at(&self, path: &Path) -> bool {
         sha256_of_file(path).is_ok_and(|found| found == self.sha256)
     }
 }

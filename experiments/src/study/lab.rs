@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
-use fauxmaster::internal::{Observer, Run as Replay, Stage, run_of};
+use fauxmaster::internal::{
+    Observer, Run as Replay, Settings, Stage, comparable_defaults, run_of, settings_of,
+};
 use fauxmaster::measure::{Input, Measured, Setup, program_hash};
 use scheduler::Policy;
 use serde::{Deserialize, Serialize};
@@ -41,6 +43,9 @@ pub(crate) struct Request {
     /// The values that the study gives to parameters of a custom policy.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub parameters: Map,
+    /// Those of the arguments that the study's version has added, and not its author.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub defaults: Vec<String>,
     /// SHA-256 of the resolved options, the trace, the program, and the user's code with its parameters.
     pub hash: String,
 }
@@ -53,12 +58,12 @@ impl Request {
         id
     }
 
-    /// Whether seeds are bootstrap resamples of one trace, whose spread is the standard error itself.
-    pub(super) fn is_bootstrap(&self) -> bool {
-        self.resample && !self.is_generated
+    /// Returns the policy that the arguments name, unless they leave it at the default.
+    pub(super) fn policy(&self) -> Option<&str> {
+        self.arguments.iter().find_map(|argument| argument.strip_prefix("--policy="))
     }
 
-    /// Says what differs from seed to seed, and so what an interval covers.
+    /// Says what differs from seed to seed if no option uses `${seed}`, and so what an interval covers.
     pub(super) fn covers(&self) -> Variation {
         let draws = |it: &String| {
             ["--load=", "--cells=", "--transform=cells"].iter().any(|name| it.starts_with(name))
@@ -72,17 +77,27 @@ impl Request {
     }
 }
 
+/// Returns the name of the option that an argument such as `--queue=fifo` sets.
+pub(super) fn option_of(argument: &str) -> &str {
+    argument.trim_start_matches('-').split('=').next().unwrap_or_default()
+}
+
 /// What differs from seed to seed. Of two values that one study can have, the greater one includes the other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(super) enum Variation {
     /// Only tie-breaking and the sampling of machines, which all other values include.
     Ties,
+    /// The options that use `${seed}`, none of which chooses the workload.
+    Options,
     /// The jobs, as bootstrap resamples of one trace.
     Resamples,
     /// The jobs, as independent replications of a model.
     Replications,
     /// How one workload is split or scaled.
     Splits,
+    /// The workload, whose name uses `${seed}`.
+    Workloads,
 }
 
 /// Writes the value of the CSV column `covers`. It cannot be reworded, because `verify` compares the files.
@@ -93,6 +108,8 @@ impl fmt::Display for Variation {
             Self::Resamples => "jobs (bootstrap resamples), ties and machines",
             Self::Replications => "jobs (independent replications), ties and machines",
             Self::Splits => "ties, machines and the split or scaling of one workload",
+            Self::Options => "options that use the seed, ties and machines",
+            Self::Workloads => "jobs (a workload per seed), ties and machines",
         })
     }
 }
@@ -108,6 +125,10 @@ pub(super) fn what_seeds_vary(variations: &[Variation]) -> String {
         Variation::Splits => {
             "tie-breaking, machine sampling and how the workload is split or scaled"
         }
+        Variation::Options => {
+            "the options that use the seed, tie-breaking and machine sampling, but not the jobs"
+        }
+        Variation::Workloads => "the workload, tie-breaking and machine sampling",
     };
     let phrases: Vec<&str> = variations.iter().map(phrase).collect();
     format!("Seeds vary {}.", phrases.join(". In other configurations, seeds vary "))
@@ -146,6 +167,7 @@ pub(super) struct Lab<'h> {
     told: Mutex<BTreeSet<String>>,
     /// By the hash of their requests.
     setups: Mutex<BTreeMap<String, Arc<Setup>>>,
+    settings: Mutex<BTreeMap<String, Settings>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -168,6 +190,7 @@ impl<'h> Lab<'h> {
             inputs: Mutex::default(),
             told: Mutex::default(),
             setups: Mutex::default(),
+            settings: Mutex::default(),
         })
     }
 
@@ -240,7 +263,7 @@ impl<'h> Lab<'h> {
     }
 
     /// Prints and returns how the carbon and spot tables of this process's requests are read.
-    pub(super) fn tell_series_notes(&self, requests: &[Request]) -> Vec<String> {
+    pub(super) fn tell_series_notes(&self, requests: &[&Request]) -> Vec<String> {
         let mut seen = BTreeSet::new();
         let setups = requests
             .iter()
@@ -254,17 +277,26 @@ impl<'h> Lab<'h> {
         notes
     }
 
-    /// Replaces the temporary name of each data frame in some notes with its lasting one.
+    /// Replaces the temporary name of each data frame that is still in some notes with its lasting one.
     fn with_lasting_names(&self, notes: Vec<String>) -> Vec<String> {
         let Some(temporary) = self.host.frame_folder() else { return notes };
         notes.iter().map(|note| note.replace(&*temporary.to_string_lossy(), FRAMES)).collect()
     }
 
     /// Returns the traces of this process's requests, each once.
-    pub(super) fn inputs_of(&self, requests: &[Request]) -> Vec<Arc<Input>> {
+    pub(super) fn inputs_of(&self, requests: &[&Request]) -> Vec<Arc<Input>> {
         let setups = requests.iter().map(|request| self.setup_of(request));
         let mut seen = BTreeSet::new();
         setups.filter(|it| seen.insert(it.input_key())).flat_map(|it| self.input(&it)).collect()
+    }
+
+    /// Returns the arguments that version 2 adds to these. An option that the study sets keeps its value.
+    pub(super) fn defaults_for(&self, run: Run, arguments: &[String]) -> Vec<String> {
+        // What is wrong with a configuration is told when it is requested.
+        let defaults = self.setup(run, arguments, false).map(|setup| comparable_defaults(&setup));
+        let is_set = |name: &str| arguments.iter().any(|argument| option_of(argument) == name);
+        let missing = defaults.unwrap_or_default().into_iter().filter(|[name, _]| !is_set(name));
+        missing.map(|[name, value]| format!("--{name}={value}")).collect()
     }
 
     /// Gives all configurations of a study the same model of the machines: no job log is a pool if one cannot be.
@@ -291,10 +323,12 @@ impl<'h> Lab<'h> {
         let setup = self.setup(run, &arguments, resample).map_err(Refusal::Options)?;
         let input = self.input(&setup).map_err(Refusal::Trace)?;
         // The source of a custom policy may name a configuration file as its base, and has not its content.
-        let mut base = None;
+        let (mut base, mut settings) = (None, None);
         let check = &mut |policy: Option<Policy>, _: &mut dyn replay::Watch| {
             base = policy.as_ref().map(|it| format!("{:?}", it.base));
-            setup.check(&input, policy).map(|()| Measured::default())
+            setup.check(&input, policy.clone())?;
+            settings = settings_of(&setup, &input, policy)?;
+            Ok(Measured::default())
         };
         let policy = setup.policy();
         parameters.retain(|name, _| {
@@ -322,6 +356,7 @@ impl<'h> Lab<'h> {
         );
         let (trace, trace_sha256) = (setup.trace(), input.sha256().to_owned());
         lock(&self.setups).insert(hash.clone(), Arc::new(setup));
+        lock(&self.settings).extend(settings.map(|settings| (hash.clone(), settings)));
         Ok(Request {
             run,
             arguments,
@@ -331,6 +366,7 @@ impl<'h> Lab<'h> {
             is_generated: input.is_generated(),
             pools_by_value: true,
             parameters,
+            defaults: Vec::new(),
             hash,
         })
     }
@@ -353,7 +389,12 @@ impl<'h> Lab<'h> {
         let (trace, listed, found) =
             (request.trace.clone(), stored.trace_sha256.clone(), request.trace_sha256.clone());
         ensure!(listed == found, TraceChanged { trace, listed, found });
-        Ok(request)
+        Ok(Request { defaults: stored.defaults.clone(), ..request })
+    }
+
+    /// Returns the resolved settings of one of this process's requests; `None` for a recorded schedule.
+    pub(super) fn settings_of(&self, request: &Request) -> Option<Settings> {
+        lock(&self.settings).get(&request.hash).cloned()
     }
 
     /// Returns the options of one of this process's requests.

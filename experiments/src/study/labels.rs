@@ -25,7 +25,7 @@ pub(super) struct Labels<'a> {
     marks: Vec<Vec<bool>>,
 }
 
-/// Checks that each label belongs to something.
+/// Checks that each label and each style belongs to something.
 pub(super) fn check(study: &Planned) -> Result<(), Mistake> {
     let (design, mut known) = (&study.design, Vec::new());
     for (index, factor) in design.factors.iter().enumerate() {
@@ -45,6 +45,13 @@ pub(super) fn check(study: &Planned) -> Result<(), Mistake> {
         if !(label.is_string() || label.is_number()) {
             return mistake(field, "expected a text");
         }
+    }
+    known.retain(|name| {
+        design.factors.iter().all(|factor| factor.name != *name || factor.levels.contains(name))
+    });
+    if let Some(name) = study.study.styles.keys().find(|name| !known.contains(name)) {
+        let hint = hint(name, known.iter().map(String::as_str));
+        return mistake(format!("styles.{name}"), format!("this is no level; {hint}"));
     }
     Ok(())
 }

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use fauxmaster::internal::{ASKED_FOR, custom_quantity};
+use fauxmaster::internal::{ASKED_FOR, Better, better, custom_quantity};
 use fauxmaster::measure::{Quantity, quantity};
 use fauxmaster::metrics::distinct;
 
-use super::file::{Mistake, Run, mistake};
+use super::file::{Mistake, Panels, Run, mistake};
 use super::plan::Planned;
 use super::results::Records;
 use super::view::{Metric, TAKEN};
@@ -32,7 +32,7 @@ const RESERVED_KEYS: &str = "\
 
 impl Planned {
     /// Returns the function that computes a metric, unless the metric is built in.
-    fn function_of(&self, metric: &str) -> Option<&String> {
+    pub(super) fn function_of(&self, metric: &str) -> Option<&String> {
         self.metric_functions.iter().find(|&function| metric.split('.').next() == Some(function))
     }
 
@@ -44,6 +44,27 @@ impl Planned {
             Some(_) if is_plain => Ok(custom_quantity(metric)),
             _ => quantity(self.study.run.command(), metric),
         }
+    }
+
+    /// Returns the direction in which a metric improves, if that is known.
+    pub(super) fn better(&self, metric: &str) -> Option<Better> {
+        better(self.study.run.command(), metric).filter(|_| self.function_of(metric).is_none())
+    }
+
+    /// Returns the metrics that the study names: in `metrics`, in its figures, and in its tables.
+    pub(super) fn named_metrics(&self) -> Vec<String> {
+        let mut shown = Vec::new();
+        for figure in self.study.figures.iter().flatten() {
+            shown.extend(&figure.metric);
+            if let Some(Panels::List(panels)) = &figure.panels {
+                shown.extend(panels.iter().flat_map(|panel| &panel.metric));
+            }
+        }
+        shown.extend(self.study.tables.iter().flatten().flat_map(|table| &table.metric));
+        let shown = shown
+            .into_iter()
+            .flat_map(|metrics| Metric::all(self, metrics, "").unwrap_or_default());
+        distinct(self.study.metrics.iter().cloned().chain(shown.map(|metric| metric.name)))
     }
 
     /// Whether the CSV files have a metric.
@@ -77,10 +98,9 @@ impl Planned {
 
     /// Returns the names of all metrics that some run has.
     fn measured_metrics<'r>(&self, records: &'r Records) -> Vec<&'r str> {
-        let ids = self
-            .requests
-            .iter()
-            .flat_map(|request| self.design.seeds.iter().map(|&seed| request.id(seed)));
+        let ids = (0..self.requests.len()).flat_map(|configuration| {
+            self.design.seeds.iter().map(move |&seed| self.id(configuration, seed))
+        });
         let layouts = distinct(ids.filter_map(|id| Some(records.get(&id)?.names())));
         let mut seen = BTreeSet::new();
         layouts

@@ -11,16 +11,18 @@
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
 //! - `runner`: does the runs of studies and of presets. `bundle`, `submission` and `on_cell`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
-//!   `labels` and `caption`: in which words.
-//! - `metrics`: which metrics there are. `traps`: warnings that belong next to them.
+//!   `labels` and `caption`: in which words. `looks`: in which colours.
+//! - `metrics`: which metrics there are. `cautions`, `confounders` and `traps`: what stands above the results.
 //! - `report`, `page` and `verify`: the folder, its page, and its repetition.
-//!   `inputs`: the input files, and their copies in the folder.
+//!   `inputs`: the input files, and their copies in the folder. `received`: extends a folder that somebody else has made.
 //! - `benchmark`: many studies with one scorecard. `why`: why a policy loses a case.
 
 mod benchmark;
 mod bundle;
 mod caption;
+mod cautions;
 pub(crate) mod code;
+mod confounders;
 mod design;
 mod draw;
 mod figure;
@@ -30,12 +32,14 @@ mod host;
 mod inputs;
 mod lab;
 mod labels;
+mod looks;
 mod metrics;
 mod on_cell;
 mod options;
 mod page;
 mod plan;
 pub(crate) mod reads;
+mod received;
 mod report;
 mod results;
 pub(crate) mod runner;
@@ -64,6 +68,7 @@ use self::inputs::{Copies, Input};
 use self::lab::Lab;
 use self::plan::{PLAN, Plan, VERSION};
 use self::reads::ToDo;
+use self::received::Received;
 use self::report::{Files, Manifest};
 use self::results::Records;
 use self::runner::{EngineArgs, Folder, Job, Pending, Runner, What};
@@ -179,8 +184,14 @@ pub fn is_study(folder: &Path) -> bool {
 /// # Errors
 /// If the study or an option is wrong, or the folder cannot be written. A run that fails is no error.
 pub fn run(source: &Source, args: &StudyArgs, host: &dyn Host) -> anyhow::Result<Status> {
-    host.load_files_among(&plan::policy_names(&source.study, args.quick), args.with_inputs)?;
-    run_all(None, None, &[(String::new(), source.clone())], args, host)
+    let policies = plan::policy_names(&source.study, args.quick);
+    let sources = [(String::new(), source.clone())];
+    let Some(received) = Received::around(source)? else {
+        host.load_files_among(&policies, args.with_inputs)?;
+        return run_all(None, None, &sources, args, host);
+    };
+    let args = received.load_code(source, &policies, args, host)?;
+    run_from(Some(&received), None, None, &sources, &args, host)
 }
 
 /// Does the same for studies that share their runs and a page with this heading, each in a folder of its own.
@@ -191,9 +202,24 @@ pub(crate) fn run_all(
     args: &StudyArgs,
     host: &dyn Host,
 ) -> anyhow::Result<Status> {
+    run_from(None, heading, benchmark, sources, args, host)
+}
+
+/// Does the same with the inputs and the runs of a folder that the user has received.
+fn run_from(
+    received: Option<&Received>,
+    heading: Option<(String, String)>,
+    benchmark: Option<Benchmark>,
+    sources: &[(String, Source)],
+    args: &StudyArgs,
+    host: &dyn Host,
+) -> anyhow::Result<Status> {
     let engine = EngineArgs::from(args);
     engine.check(!args.dry_run)?;
-    let (lab, store) = (Lab::new(host, &args.out)?, Store { folder: args.out.clone() });
+    let (mut lab, store) = (Lab::new(host, &args.out)?, Store { folder: args.out.clone() });
+    if let Some(received) = received {
+        lab.substitute = inputs::or_stored_in(&received.folder, lab.substitute);
+    }
     let studies =
         sources.iter().map(|(prefix, source)| variables::plan(prefix, source, args.quick, &lab));
     let studies = studies.collect::<anyhow::Result<_>>()?;
@@ -215,7 +241,11 @@ pub(crate) fn run_all(
     };
     report::check(&args.out, &plan)?;
     let jobs = plan.jobs();
-    let to_do = ToDo::of(&jobs, &store);
+    let may_check = !args.dry_run && !engine.delegates();
+    let taken_over = received
+        .map(|received| received.runs_for(&plan, &store, &lab, may_check))
+        .unwrap_or_default();
+    let to_do = ToDo::of(&jobs, |id| store.read(id).or_else(|| taken_over.get(id).cloned()));
     to_do.notes().for_each(|note| host.note(&note));
     let ToDo { missing, outdated } = to_do;
     let earlier = Plan::read(&args.out).ok();
@@ -244,6 +274,7 @@ pub(crate) fn run_all(
         return Ok(status);
     }
     let folder = Folder::open(&args.out, plan.origin(), engine, host)?;
+    taken_over.iter().try_for_each(|(id, record)| store.write(id, record))?;
     outdated.values().flatten().try_for_each(|job| store.remove(&job.id))?;
     replace(&args.out.join(PLAN), &plan.bytes())?;
 
@@ -362,14 +393,15 @@ fn finish(
 ) -> anyhow::Result<Status> {
     let mut files = Files::of(plan, records, &store.folder);
     let inputs = complete_inputs(plan, &store.folder, records, &mut files.warnings, host)?;
-    status.text = std::mem::take(&mut files.text);
+    status.warnings =
+        files.warnings.iter().map(|warning| warning.replace(char::is_control, " ")).collect();
+    let warnings: String =
+        status.warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
+    status.text = warnings + &std::mem::take(&mut files.text);
     files.explanations = why::update_pages(plan, records, &store.folder, lab)?;
     let with_inputs = host.spell_flag("with-inputs");
     status.text += &why::pointers(plan, &files.explanations, &store.folder, &with_inputs);
     status.failed_controls = std::mem::take(&mut files.failed_controls);
-    status.warnings =
-        files.warnings.iter().map(|warning| warning.replace(char::is_control, " ")).collect();
-    status.text.extend(status.warnings.iter().map(|warning| format!("warning: {warning}\n")));
     files.write(&store.folder, plan, records, status.failures.clone(), &inputs, &|it| {
         host.note(it)
     })?;

@@ -1,16 +1,17 @@
 //! The plan of one or several studies: all their runs, checked and named. It is stored as `plan.json`, from
 //! which any later build can gather and verify them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::{WarmUpTooLong, metrics_for};
+use fauxmaster::internal::{Sampling, WarmUpTooLong, metrics_for};
 use fauxmaster::metrics::distinct;
 use serde::{Deserialize, Serialize};
 
 use super::benchmark::Benchmark;
 use super::code::{Code, check_parameters, parameter_name, parameters_of};
+use super::confounders::{self, Confounder};
 use super::design::{Design, Setting, design};
 use super::file::{Compare, Mistake, Notes, Run, Source, Study, mistake};
 use super::inputs::Input;
@@ -58,8 +59,13 @@ pub(super) struct Planned {
     pub text: String,
     pub study: Study,
     pub design: Design,
-    /// One for each configuration.
+    /// One for each configuration. If options use `${seed}`, these are the requests of the first seed.
     pub requests: Vec<Request>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seeded: Option<Seeded>,
+    /// The settings that differ between the configurations, although the study does not vary them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub confounders: Vec<Confounder>,
     /// The metrics that suit its traces, and what their readers have said.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suited: Vec<String>,
@@ -73,6 +79,20 @@ pub(super) struct Planned {
     pub shows_asked_metrics: bool,
 }
 
+/// The requests of a study whose options use `${seed}`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Seeded {
+    /// For each seed, the request of each configuration.
+    requests: BTreeMap<u64, Vec<Request>>,
+    /// The arguments of each configuration as captions show them, with a word in the place of the seed.
+    arguments: Vec<Vec<String>>,
+    /// What `${seed}` varies in each configuration.
+    varies: Vec<Variation>,
+}
+
+/// The options that choose the jobs of a run.
+const OF_WORKLOAD: [&str; 2] = ["trace", "manifests"];
+
 /// A run.
 #[derive(Clone, Debug)]
 pub(super) struct Unit<'p> {
@@ -84,7 +104,7 @@ pub(super) struct Unit<'p> {
 
 impl Unit<'_> {
     pub(super) fn request(&self) -> &Request {
-        &self.study.requests[self.configuration]
+        self.study.request(self.configuration, self.seed)
     }
 
     /// Names the run in messages.
@@ -106,10 +126,10 @@ impl Plan {
         let mut all = Vec::new();
         for study in &self.studies {
             for (turn, &seed) in study.design.seeds.iter().enumerate() {
-                let unit = |(configuration, it): (usize, &Request)| {
-                    (turn, Unit { id: it.id(seed), study, configuration, seed })
+                let unit = |configuration| {
+                    (turn, Unit { id: study.id(configuration, seed), study, configuration, seed })
                 };
-                all.extend(study.requests.iter().enumerate().map(unit));
+                all.extend((0..study.requests.len()).map(unit));
             }
         }
         all.sort_by_key(|(turn, _)| *turn);
@@ -156,6 +176,7 @@ impl Plan {
             super::report::is_inside(&format!("{}x", it.prefix))
                 && !seeds.is_empty()
                 && it.requests.len() == configurations.len()
+                && it.seeded.as_ref().is_none_or(|seeded| seeded.is_whole(&it.design))
                 && configurations.iter().all(has_levels)
                 && baseline.iter().all(|&(factor, level)| is_level(factor, level))
                 && it.check().is_ok()
@@ -222,6 +243,8 @@ impl Planned {
                 study,
                 design,
                 requests,
+                seeded: None,
+                confounders: Vec::new(),
                 suited,
                 notes,
                 metric_functions: lab
@@ -232,29 +255,13 @@ impl Planned {
             };
             planned.check_metric_functions()?;
             planned.check()?;
-            let written = |settings: &Vec<Setting>| {
-                let options =
-                    settings.iter().filter(|setting| parameter_name(&setting.name).is_none());
-                let each = options.map(|it| known.arguments(&it.name, &it.value, &it.field));
-                Ok(each.collect::<Result<Vec<_>, Mistake>>()?.concat())
-            };
-            let mut all = options.iter().map(written).collect::<Result<Vec<_>, Mistake>>()?;
-            lab.share_machine_model(planned.study.run, &mut all);
-            for (configuration, (settings, arguments)) in options.iter().zip(all).enumerate() {
-                let request = lab.request(
-                    planned.study.run,
-                    arguments,
-                    parameters_of(settings),
-                    planned.study.resample,
-                );
-                planned.requests.push(
-                    request
-                        .map_err(|it| blame(it, settings, &planned.design.name(configuration)))?,
-                );
-            }
+            planned.requests =
+                planned.requests_with(&options, planned.design.seeds[0], &known, lab)?;
             check_parameters(lab.host.code(), &options, &planned.requests)?;
-            let inputs = lab.inputs_of(&planned.requests);
-            let of_series = lab.tell_series_notes(&planned.requests);
+            planned.seeded = planned.seeded(&options, &known, lab)?;
+            planned.confounders = confounders::among(&planned.requests, lab);
+            let inputs = lab.inputs_of(&planned.all_requests());
+            let of_series = lab.tell_series_notes(&planned.all_requests());
             planned.notes =
                 distinct(inputs.iter().flat_map(|input| lab.notes(input)).chain(of_series));
             planned.suited =
@@ -266,9 +273,125 @@ impl Planned {
 
     /// Says what the seeds of a configuration draw, with those of its baseline in a comparison.
     pub(super) fn covers(&self, configuration: usize, compare: Option<Compare>) -> Variation {
-        let own = self.requests[configuration].covers();
+        let of = |configuration: usize| {
+            let of_options = self.seeded.as_ref().map(|seeded| seeded.varies[configuration]);
+            self.requests[configuration].covers().max(of_options.unwrap_or(Variation::Ties))
+        };
         let baseline = compare.and(self.design.baseline(configuration));
-        baseline.map_or(own, |baseline| own.max(self.requests[baseline].covers()))
+        baseline.map_or(of(configuration), |baseline| of(configuration).max(of(baseline)))
+    }
+
+    /// Says whether the seeds of a configuration are bootstrap resamples of one trace.
+    pub(super) fn sampling(&self, configuration: usize) -> Sampling {
+        let is_bootstrap = self.covers(configuration, None) == Variation::Resamples;
+        if is_bootstrap { Sampling::Bootstrap } else { Sampling::Independent }
+    }
+
+    pub(super) fn request(&self, configuration: usize, seed: u64) -> &Request {
+        &self.seeded.as_ref().map_or(&self.requests, |seeded| &seeded.requests[&seed])
+            [configuration]
+    }
+
+    /// Returns the name of a run.
+    pub(super) fn id(&self, configuration: usize, seed: u64) -> String {
+        self.request(configuration, seed).id(seed)
+    }
+
+    /// Returns the requests of all configurations and seeds.
+    pub(super) fn all_requests(&self) -> Vec<&Request> {
+        match &self.seeded {
+            Some(seeded) => seeded.requests.values().flatten().collect(),
+            None => self.requests.iter().collect(),
+        }
+    }
+
+    /// Returns the arguments of a configuration as captions show them.
+    pub(super) fn shown_arguments(&self, configuration: usize) -> &[String] {
+        match &self.seeded {
+            Some(seeded) => &seeded.arguments[configuration],
+            None => &self.requests[configuration].arguments,
+        }
+    }
+
+    /// Returns the command lines of all configurations with one seed, or with a word in its place.
+    fn command_lines(
+        options: &[Vec<Setting>],
+        seed: &str,
+        known: &Known,
+    ) -> Result<Vec<Vec<String>>, Mistake> {
+        let written = |settings: &Vec<Setting>| {
+            let options = settings.iter().filter(|setting| parameter_name(&setting.name).is_none());
+            let each = options.map(|option| {
+                known.arguments(&option.name, &option.with_seed(seed).value, &option.field)
+            });
+            Ok(each.collect::<Result<Vec<_>, Mistake>>()?.concat())
+        };
+        options.iter().map(written).collect()
+    }
+
+    /// Checks and names all configurations with one seed.
+    fn requests_with(
+        &self,
+        options: &[Vec<Setting>],
+        seed: u64,
+        known: &Known,
+        lab: &Lab<'_>,
+    ) -> Result<Vec<Request>, Mistake> {
+        let Study { run, resample, version, .. } = self.study;
+        let mut command_lines = Self::command_lines(options, &seed.to_string(), known)?;
+        lab.share_machine_model(run, &mut command_lines);
+
+        let mut requests = Vec::new();
+        for (configuration, (settings, mut arguments)) in
+            options.iter().zip(command_lines).enumerate()
+        {
+            let defaults =
+                if version.is_first() { Vec::new() } else { lab.defaults_for(run, &arguments) };
+            arguments.extend(defaults.clone());
+            let with_seed: Vec<Setting> =
+                settings.iter().map(|setting| setting.with_seed(&seed.to_string())).collect();
+            let request = lab
+                .request(run, arguments, parameters_of(&with_seed), resample)
+                .map_err(|refusal| {
+                    let mut name = self.design.name(configuration);
+                    if settings.iter().any(Setting::uses_seed) {
+                        name = format!("{name} seed={seed}").trim_start().to_owned();
+                    }
+                    blame(refusal, settings, &name)
+                })?;
+            requests.push(Request { defaults, ..request });
+        }
+        Ok(requests)
+    }
+
+    /// Checks and names the configurations with each seed, if an option uses `${seed}`.
+    fn seeded(
+        &self,
+        options: &[Vec<Setting>],
+        known: &Known,
+        lab: &Lab<'_>,
+    ) -> Result<Option<Seeded>, Mistake> {
+        if !options.iter().flatten().any(Setting::uses_seed) {
+            return Ok(None);
+        }
+        let varies = |settings: &Vec<Setting>| {
+            let of_setting = |setting: &Setting| match setting.uses_seed() {
+                true if OF_WORKLOAD.contains(&setting.name.as_str()) => Variation::Workloads,
+                true => Variation::Options,
+                false => Variation::Ties,
+            };
+            settings.iter().map(of_setting).max().unwrap_or(Variation::Ties)
+        };
+        let of_seed = |&seed: &u64| Ok((seed, self.requests_with(options, seed, known, lab)?));
+        let mut arguments = Self::command_lines(options, "SEED", known)?;
+        for (own, request) in arguments.iter_mut().zip(&self.requests) {
+            own.extend_from_slice(&request.arguments[own.len()..]);
+        }
+        Ok(Some(Seeded {
+            requests: self.design.seeds.iter().map(of_seed).collect::<Result<_, Mistake>>()?,
+            arguments,
+            varies: options.iter().map(varies).collect(),
+        }))
     }
 
     fn check(&self) -> Result<(), Mistake> {
@@ -284,6 +407,17 @@ impl Planned {
             ),
             _ => Ok(()),
         }
+    }
+}
+
+impl Seeded {
+    fn is_whole(&self, design: &Design) -> bool {
+        let count = design.configurations.len();
+        [self.arguments.len(), self.varies.len()] == [count; 2]
+            && design
+                .seeds
+                .iter()
+                .all(|seed| self.requests.get(seed).is_some_and(|all| all.len() == count))
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::inputs::sha256_of_file;
 use super::runner::Job;
-use super::store::Store;
+use super::store::Record;
 use crate::number::counted;
 use crate::output::sha256;
 
@@ -69,11 +69,11 @@ pub(super) struct ToDo<'j> {
 }
 
 impl<'j> ToDo<'j> {
-    pub(super) fn of(jobs: &'j [Job], store: &Store) -> Self {
+    pub(super) fn of(jobs: &'j [Job], stored: impl Fn(&str) -> Option<Record>) -> Self {
         let mut to_do = Self::default();
         let mut current = BTreeMap::new();
         for job in jobs {
-            if let Some(record) = store.read(&job.id) {
+            if let Some(record) = stored(&job.id) {
                 let Some(reason) = record.header().reads.why_outdated(&mut current) else {
                     continue;
                 };

@@ -23,21 +23,19 @@ use super::plan::{PLAN, Plan, Planned, VERSION, read_json};
 use super::results::{Records, Results};
 use super::store::names_in;
 use super::view::Note;
-use super::{benchmark, caption, draw, figure, page, table, traps, why};
-use crate::chart::Chart;
+use super::{benchmark, caption, cautions, draw, figure, page, table, traps, why};
 use crate::chart::table::{Table, caption_file};
 use crate::folder::{remove, replace};
 use crate::host::{Host, utc_now};
 use crate::manifest::{COMMIT, OutputEntry};
 use crate::number::{counted, rounded};
 use crate::output::{MANIFEST, Output, RESULTS_CSV, json, sha256};
-use crate::replay::verdict::{NOBODY_QUEUED, QUEUED_S_MIN};
-use crate::report::{LINES_MAX, ShownFigure};
+use crate::report::ShownFigure;
 
 const CHECKED: &str = "a plan is checked when it is made or read";
 
 /// Name of the copy of a study's file.
-const STUDY: &str = "study.yaml";
+pub(super) const STUDY: &str = "study.yaml";
 
 /// Most rows of a table on the page and in a terminal.
 const ROWS_MAX: usize = 200;
@@ -205,14 +203,14 @@ pub(super) fn check(folder: &Path, plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns what is printed below a figure or table in a paper, and the file for its caption if the study wants one.
+/// Returns what is printed below a figure or table in a paper, and the file for its caption if it gets one.
 fn placed(
-    study: &Planned,
+    place: Notes,
     name: &str,
     caption: Option<&String>,
     note: &Note,
 ) -> (String, Option<Output>) {
-    if study.study.notes != Some(Notes::Caption) {
+    if place == Notes::Below {
         return (note.whole(), None);
     }
     let text = caption.map_or(note.text.clone(), |it| format!("{it} {}", note.text));
@@ -249,29 +247,20 @@ impl Files {
             fixed("summary.csv", summary),
             fixed("differences.csv", differences),
         ]);
+        let cautions = cautions::of(&results);
+        let of_study = prefix.strip_suffix('/').map_or(String::new(), |name| format!("{name}: "));
+        self.text.extend(cautions.iter().map(|caution| caution.line(&of_study)));
+        if !self.text.is_empty() && !self.text.ends_with("\n\n") {
+            self.text.push('\n');
+        }
         let labels = Labels::of(&results);
         let (figures, tables) =
             (self.add_figures(&results, &labels), self.add_tables(&results, &labels));
         for metric in study.study.metrics.iter().filter(|it| !results.has(it)) {
             self.text += &format!("NO VALUES: no finished run has the metric {metric}\n");
         }
-        let mut merged = warnings::MergedWarnings::default();
-        for configuration in 0..study.requests.len() {
-            let first = results.records(configuration).next().map(|it| it.header().warnings());
-            let mut warnings = first.unwrap_or_default();
-            // These stand at the top of the page.
-            warnings.retain(|warning| !warning.is_about_custom_policy());
-            merged.add(&design.name(configuration), &warnings);
-        }
-        let warnings = merged.lines();
-        let longest_waits = (0..study.requests.len()).flat_map(|it| results.records(it));
-        let longest_s = longest_waits.filter_map(|it| it.number("wait_s.max")).reduce(f64::max);
-        let is_idle = longest_s.is_some_and(|it| it <= QUEUED_S_MIN);
-        if is_idle {
-            self.text += &format!("warning: {NOBODY_QUEUED}\n");
-        }
         self.views.push(json!({
-            "idle": is_idle.then_some(NOBODY_QUEUED),
+            "cautions": cautions,
             "notes": study.notes,
             "prefix": prefix,
             "title": study.study.title,
@@ -281,11 +270,9 @@ impl Files {
             "configuration_count": design.configurations.len(),
             "seed_count": design.seeds.len(),
             "is_quick": design.is_quick,
-            "covers": what_seeds_vary(&distinct(study.requests.iter().map(|it| it.covers()))),
+            "covers": what_seeds_vary(&distinct((0..study.requests.len()).map(|configuration| study.covers(configuration, None)))),
             "figures": figures,
             "tables": tables,
-            "warning_count": warnings.len(),
-            "warnings": warnings[..warnings.len().min(LINES_MAX)],
             "text": study.text,
         }));
     }
@@ -304,14 +291,13 @@ impl Files {
                 (&layout.configurations, layout.figure.caption.as_ref());
             let caption = caption.map(|it| caption::filled(it, study, configurations));
             self.text.extend(caption::warning(&name, caption.as_ref()));
-            let (below, caption_file) = placed(study, &name, caption.as_ref(), &note);
+            let place = study.study.notes.unwrap_or(Notes::Caption);
+            let (below, caption_file) = placed(place, &name, caption.as_ref(), &note);
             let caption = caption.unwrap_or_else(|| {
                 format!("{}.{}", shown.title, caption::common_options(study, configurations))
             });
             let mut files = vec![shown.svg_file(&name), data.csv_file(&name)];
-            files.extend(
-                Chart { note: below, ..shown }.pdf_files(&name).into_iter().chain(caption_file),
-            );
+            files.extend(shown.pdf_files(&name, &below).into_iter().chain(caption_file));
             let shown = ShownFigure::of_files(&files);
             views.push(json!({ "name": name, "caption": caption, "shown": shown }));
             self.outputs.extend(files);
@@ -332,7 +318,8 @@ impl Files {
             let caption =
                 layout.caption.as_ref().map(|it| caption::filled(it, study, configurations));
             self.text.extend(caption::warning(&name, caption.as_ref()));
-            let (below, caption_file) = placed(study, &name, caption.as_ref(), &note);
+            let place = study.study.notes.unwrap_or(Notes::Below);
+            let (below, caption_file) = placed(place, &name, caption.as_ref(), &note);
             let caption = caption.unwrap_or_else(|| {
                 layout.subject(study, labels) + &caption::common_options(study, configurations)
             });
@@ -365,8 +352,11 @@ impl Files {
     ) -> anyhow::Result<()> {
         let mut outputs = std::mem::take(&mut self.outputs);
         outputs.append(&mut self.timings);
-        let traces =
-            plan.studies.iter().flat_map(|it| &it.requests).map(|it| (&it.trace, &it.trace_sha256));
+        let traces = plan
+            .studies
+            .iter()
+            .flat_map(Planned::all_requests)
+            .map(|it| (&it.trace, &it.trace_sha256));
         let traces: BTreeMap<_, _> = traces.collect();
         let mut manifest = Manifest {
             schema_version: VERSION,

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
+use fauxmaster::internal::{Sampling, skewed_interval};
 use fauxmaster::stats::difference_of;
 use warnings::Warning;
 
-use super::file::{Compare, Error, Statistic};
+use super::file::{Compare, Error, Statistic, Version};
 use super::plan::Planned;
 use super::store::Record;
 use crate::chart::table::text;
@@ -39,6 +40,19 @@ pub(super) struct Sample {
     pub compared: Option<f64>,
     pub is_censored: bool,
     pub is_bootstrap: bool,
+    /// The version of the study, which decides how its confidence interval is found.
+    pub version: Version,
+}
+
+/// How a configuration fares against its baseline, over the seeds in which both have a value.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tally {
+    /// The ratio of the two means; `None` unless that of the baseline is positive and no value is negative.
+    pub ratio: Option<f64>,
+    pub pair_count: usize,
+    /// The numbers of seeds in which the value is below and above that of the baseline.
+    pub lower_count: usize,
+    pub higher_count: usize,
 }
 
 /// Returns Student's quantile for a 95 % confidence interval from so many values. It takes a search to find.
@@ -64,6 +78,20 @@ impl Compare {
 }
 
 impl Sample {
+    /// Makes an empty sample of a configuration.
+    pub(super) fn of(study: &Planned, configuration: usize) -> Self {
+        Self {
+            is_bootstrap: study.sampling(configuration) == Sampling::Bootstrap,
+            version: study.study.version,
+            ..Self::default()
+        }
+    }
+
+    /// Whether the confidence interval excludes 0.
+    pub(super) fn is_significant(&self) -> bool {
+        self.error(Error::Ci).is_some_and(|[low, high]| low > 0.0 || high < 0.0)
+    }
+
     pub(super) fn statistic(&self, statistic: Statistic) -> Option<f64> {
         let first = *self.values.first()?;
         let percent = match statistic {
@@ -95,6 +123,11 @@ impl Sample {
             Error::None => None,
             Error::Range => {
                 Some(values.iter().fold([mean; 2], |[low, high], &it| [low.min(it), high.max(it)]))
+            }
+            Error::Ci if self.version == Version::Second => {
+                let sampling =
+                    if self.is_bootstrap { Sampling::Bootstrap } else { Sampling::Independent };
+                skewed_interval(values, sampling).map(|interval| [interval.low, interval.high])
             }
             Error::Ci => {
                 let variance =
@@ -128,13 +161,13 @@ impl<'a> Results<'a> {
             (record, values)
         };
         let mut runs = Vec::new();
-        for request in &study.requests {
+        for configuration in 0..study.requests.len() {
             runs.push(
                 study
                     .design
                     .seeds
                     .iter()
-                    .map(|&seed| records.get(&request.id(seed)).map(&mut read))
+                    .map(|&seed| records.get(&study.id(configuration, seed)).map(&mut read))
                     .collect(),
             );
         }
@@ -179,6 +212,17 @@ impl<'a> Results<'a> {
         self.metrics.contains(&metric)
     }
 
+    /// Returns the metrics of the runs that a name stands for: itself, or else the results of the function of that name.
+    pub(super) fn metrics_of(&self, name: &str) -> Vec<String> {
+        if self.has(name) {
+            return vec![name.to_owned()];
+        }
+        let is_result = |metric: &&&str| {
+            self.study.function_of(metric).is_some_and(|function| function == name)
+        };
+        self.metrics.iter().filter(is_result).map(|&metric| metric.to_owned()).collect()
+    }
+
     fn position(&self, metric: &str) -> usize {
         self.metrics.iter().position(|it| *it == metric).unwrap_or(usize::MAX)
     }
@@ -202,10 +246,7 @@ impl<'a> Results<'a> {
     }
 
     fn sample_at(&self, configuration: usize, metric: usize, compare: Option<Compare>) -> Sample {
-        let mut sample = Sample {
-            is_bootstrap: self.study.requests[configuration].is_bootstrap(),
-            ..Sample::default()
-        };
+        let mut sample = Sample::of(self.study, configuration);
         for (value, is_bound) in self.by_seed(configuration, metric, compare).flatten() {
             sample.values.push(value);
             sample.is_censored |= is_bound;
@@ -217,6 +258,27 @@ impl<'a> Results<'a> {
         }
         sample.absent_count = self.study.design.seeds.len() - sample.values.len();
         sample
+    }
+
+    pub(super) fn tally(&self, configuration: usize, metric: &str) -> Tally {
+        self.tally_at(configuration, self.position(metric))
+    }
+
+    fn tally_at(&self, configuration: usize, metric: usize) -> Tally {
+        let of_baseline = self.study.design.baseline(configuration).into_iter();
+        let of_baseline = of_baseline.flat_map(|baseline| self.by_seed(baseline, metric, None));
+        let pairs = self.by_seed(configuration, metric, None).zip(of_baseline);
+        let (own, base): (Vec<f64>, Vec<f64>) =
+            pairs.filter_map(|(own, base)| Some((own?.0, base?.0))).unzip();
+
+        let [own_sum, base_sum] = [&own, &base].map(|values| values.iter().sum::<f64>());
+        let has_ratio = base_sum > 0.0 && own.iter().chain(&base).all(|&value| value >= 0.0);
+        Tally {
+            ratio: has_ratio.then(|| own_sum / base_sum),
+            pair_count: own.len(),
+            lower_count: own.iter().zip(&base).filter(|(own, base)| own < base).count(),
+            higher_count: own.iter().zip(&base).filter(|(own, base)| own > base).count(),
+        }
     }
 
     /// Returns the metrics of the CSV files.
@@ -249,7 +311,10 @@ impl<'a> Results<'a> {
             Some(_) => ("baseline,", fields([design.baseline_name().as_str()])),
             None => ("", String::new()),
         };
-        let mut csv = self.head(&format!("{column}metric,seeds,mean,low,high,censored,covers"));
+        let has_tally = compare.is_some() && !self.study.study.version.is_first();
+        let of_tally = if has_tally { ",ratio,seeds_lower,seeds_higher,significant" } else { "" };
+        let mut csv =
+            self.head(&format!("{column}metric,seeds,mean,low,high,censored,covers{of_tally}"));
         for configuration in (0..self.runs.len()).filter(|&it| self.is_whole(it)) {
             let is_paired = || {
                 design
@@ -268,10 +333,17 @@ impl<'a> Results<'a> {
                 };
                 let [low, high] =
                     sample.error(Error::Ci).map(|it| it.map(significant)).unwrap_or_default();
+                let tally = has_tally.then(|| {
+                    let Tally { ratio, lower_count, higher_count, .. } =
+                        self.tally_at(configuration, metric);
+                    let ratio = ratio.map(significant).unwrap_or_default();
+                    format!(",{ratio},{lower_count},{higher_count},{}", sample.is_significant())
+                });
+                let tally = tally.unwrap_or_default();
                 let (metric, count, is_censored) =
                     (self.metrics[metric], sample.values.len(), sample.is_censored);
                 csv += &format!(
-                    "{levels}{baseline}{metric},{count},{mean},{low},{high},{is_censored},\"{covers}\"\n"
+                    "{levels}{baseline}{metric},{count},{mean},{low},{high},{is_censored},\"{covers}\"{tally}\n"
                 );
             }
         }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use fauxmaster::internal::Coverage;
+use fauxmaster::internal::{Coverage, Periods};
 use fauxmaster::measure::Measured;
 use serde::{Deserialize, Serialize};
 use warnings::Warning;
@@ -42,6 +42,8 @@ pub(super) struct Header {
     /// The time and the work of a replay in which idle machines cost money or energy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Coverage>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub periods: Option<Periods>,
     #[serde(default, skip_serializing_if = "Reads::is_empty")]
     pub reads: Reads,
 }
@@ -81,6 +83,7 @@ impl Record {
             decisions,
             decision_s,
             coverage,
+            periods,
             ..
         } = lab.reading(|| lab.run(request, seed, recorded, &reads))?;
         let reads = reads.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -97,6 +100,7 @@ impl Record {
             warning_codes,
             decision_s,
             coverage,
+            periods,
             reads,
         })?;
         let names: Vec<&str> = numbers.iter().map(|it| it.name.as_str()).collect();
@@ -145,6 +149,11 @@ impl Record {
     /// Returns each value as text, and whether it is a lower bound.
     pub(super) fn values(&self) -> impl Iterator<Item = (&str, bool)> {
         self.line(2).split(' ').map(|it| it.strip_prefix('>').map_or((it, false), |it| (it, true)))
+    }
+
+    /// Whether another run has the same numbers and curves.
+    pub(super) fn has_results_of(&self, other: &Self) -> bool {
+        self.0.lines().skip(1).eq(other.0.lines().skip(1))
     }
 
     /// Returns the value of a metric.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use fauxmaster::metrics::distinct;
 
-use super::file::{self, Compare, Error, Metrics, Mistake, Names};
+use super::file::{self, Compare, Error, Metrics, Mistake, Names, Statistic};
 use super::labels::Labels;
 use super::plan::Planned;
-use super::results::{Results, Sample};
+use super::results::{Results, Sample, Tally};
 use super::view::{self, Caveats, Metric, Note, SeedsShown, Summary};
 use crate::chart::table::Table;
-use crate::number::{counted, decimal, signed};
+use crate::number::{count, counted, decimal, signed};
 
 /// A table that is checked against the design.
 #[derive(Debug)]
@@ -111,6 +111,84 @@ impl Layout {
         );
         down.sort_unstable();
         down.dedup();
+        let mut caveats = Caveats::default();
+        let has_tally = !study.study.version.is_first()
+            && self.summary.compare.is_some()
+            && self.summary.statistic == Statistic::Mean
+            && self.across.is_none();
+        let table = match has_tally {
+            true => self.with_tallies(results, labels, &down, &mut caveats),
+            false => self.with_metrics_as_columns(results, labels, &down, &mut caveats),
+        };
+        let errors = match self.summary.error {
+            Error::Ci if study.study.version.is_first() && caveats.is_cut => "± or in brackets",
+            Error::Ci if study.study.version.is_first() => "±",
+            Error::Ci | Error::Range | Error::None => "In brackets",
+        };
+        let seeds = SeedsShown::Summarised { errors };
+        let mut text = self.summary.note((study, labels), &self.configurations, seeds, caveats);
+        if let ([metric], Some(_)) = (&self.metrics[..], self.across) {
+            text = format!("{}. {text}", labels.measured(metric, self.summary.compare));
+        }
+        if has_tally {
+            text += " Ratio: of the two means. Lower, Higher: the number of seeds with a lower or higher value than the baseline.";
+        }
+        let names = table.rows.iter().flat_map(|row| &row[..table.name_count]);
+        let texts: Vec<&String> = names.chain(&table.columns).collect();
+        let note =
+            Note::new(text, labels.oracles(&self.configurations, self.summary.compare, &texts));
+        Some((Table { note: note.whole(), ..table }, note))
+    }
+
+    /// Makes a row for each configuration and metric, with the difference, the ratio and the seeds on each side.
+    /// `down` has the factors that name a row.
+    fn with_tallies(
+        &self,
+        results: &Results<'_>,
+        labels: &Labels<'_>,
+        down: &[usize],
+        caveats: &mut Caveats,
+    ) -> Table {
+        let measured = |metric: &Metric| labels.measured(metric, self.summary.compare);
+        let has_several = self.metrics.len() > 1;
+        let mut columns: Vec<String> = down.iter().map(|&factor| labels.factor(factor)).collect();
+        columns.extend(has_several.then(|| "Metric".to_owned()));
+        let name_count = columns.len();
+        columns.push(if has_several {
+            "Difference".to_owned()
+        } else {
+            measured(&self.metrics[0])
+        });
+        columns.extend(["Ratio", "Lower", "Higher"].map(str::to_owned));
+
+        let mut table = Table::new(name_count, columns);
+        for metric in &self.metrics {
+            for &configuration in &self.configurations {
+                let levels = &results.study.design.configurations[configuration];
+                let mut row: Vec<String> =
+                    down.iter().map(|&factor| labels.level(factor, levels[factor])).collect();
+                row.extend(has_several.then(|| measured(metric)));
+                let sample = self.summary.sample(results, configuration, metric, caveats);
+                row.push(self.cell(&sample, metric, caveats));
+
+                let Tally { ratio, lower_count, higher_count, .. } =
+                    results.tally(configuration, &metric.name);
+                row.push(ratio.map_or("–".to_owned(), shown_ratio));
+                row.extend([lower_count, higher_count].map(count));
+                table.rows.push(row);
+            }
+        }
+        table
+    }
+
+    fn with_metrics_as_columns(
+        &self,
+        results: &Results<'_>,
+        labels: &Labels<'_>,
+        down: &[usize],
+        caveats: &mut Caveats,
+    ) -> Table {
+        let design = &results.study.design;
         let column = |configuration: usize| {
             self.across.map(|factor| design.configurations[configuration][factor])
         };
@@ -132,7 +210,6 @@ impl Layout {
                 .or_default()
                 .push(configuration);
         }
-        let mut caveats = Caveats::default();
         for configurations in rows.into_values() {
             let mut row: Vec<String> = down
                 .iter()
@@ -146,27 +223,12 @@ impl Layout {
                 .flat_map(|metric| levels.iter().map(move |level| (metric, level)))
             {
                 let found = configurations.iter().find(|&&it| column(it) == *level);
-                let sample =
-                    found.map(|&it| self.summary.sample(results, it, metric, &mut caveats));
-                row.push(self.cell(&sample.unwrap_or_default(), metric, &mut caveats));
+                let sample = found.map(|&it| self.summary.sample(results, it, metric, caveats));
+                row.push(self.cell(&sample.unwrap_or_default(), metric, caveats));
             }
             table.rows.push(row);
         }
-        let errors = match self.summary.error {
-            Error::Ci if caveats.is_cut => "± or in brackets",
-            Error::Ci => "±",
-            Error::Range | Error::None => "In brackets",
-        };
-        let seeds = SeedsShown::Summarised { errors };
-        let mut text = self.summary.note((study, labels), &self.configurations, seeds, caveats);
-        if let ([metric], Some(_)) = (&self.metrics[..], self.across) {
-            text = format!("{}. {text}", labels.measured(metric, self.summary.compare));
-        }
-        let names = table.rows.iter().flat_map(|row| &row[..table.name_count]);
-        let texts: Vec<&String> = names.chain(&table.columns).collect();
-        let note =
-            Note::new(text, labels.oracles(&self.configurations, self.summary.compare, &texts));
-        Some((Table { note: note.whole(), ..table }, note))
+        table
     }
 
     fn cell(&self, sample: &Sample, metric: &Metric, caveats: &mut Caveats) -> String {
@@ -175,6 +237,8 @@ impl Layout {
         let error = uncut.map(|ends| metric.within_range(ends, value, self.summary.compare));
         caveats.is_cut |= error != uncut;
         let size = error.map_or(0.0, |[low, high]| (high - low) / 2.0).max(value.abs());
+        // The far end of a skewed interval must not round the value and the near end away.
+        let size = if sample.version.is_first() || value == 0.0 { size } else { value.abs() };
         let is_whole = value.fract() == 0.0
             && error.is_none_or(|ends| ends.iter().all(|it| it.fract() == 0.0));
         // Three digits, and two below 1; nobody needs more than hundredths of a percent, or thousandths.
@@ -191,7 +255,11 @@ impl Layout {
         let bound =
             if sample.is_censored && self.summary.compare.is_none() { "≥\u{a0}" } else { "" };
         let beside = match error {
-            Some([_, high]) if self.summary.error == Error::Ci && error == uncut => {
+            Some([_, high])
+                if self.summary.error == Error::Ci
+                    && error == uncut
+                    && sample.version.is_first() =>
+            {
                 format!("\u{a0}±\u{a0}{}", decimal(high - value, decimals))
             }
             Some([low, high]) => format!(" ({} to {})", shown(low), shown(high)),
@@ -203,4 +271,16 @@ impl Layout {
         };
         format!("{bound}{}{beside}{seeds}", shown(value))
     }
+}
+
+/// Writes a ratio with enough digits to tell it from 0 and from 1.
+fn shown_ratio(ratio: f64) -> String {
+    let decimals = if ratio >= 100.0 {
+        0
+    } else if ratio != 0.0 && ratio < 0.1 || ratio != 1.0 && (ratio - 1.0).abs() < 0.1 {
+        3
+    } else {
+        2
+    };
+    decimal(ratio, decimals)
 }

@@ -1,4 +1,4 @@
-//! Warnings without which a study's results would mislead. They appear next to the results, also on the terminal.
+//! Warnings about a study's own code and costs. Unlike its [cautions](super::cautions), Python also raises them as warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,16 +64,15 @@ fn parameters_without_effect(plan: &Plan, study: &Planned, records: &Records) ->
             // The results of the runs that differ only in this factor, by the other levels and the seed.
             let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
             let option = format!("--policy={policy}");
-            let configurations = study.design.configurations.iter().zip(&study.requests);
-            for (levels, request) in
-                configurations.filter(|(_, request)| request.arguments.contains(&option))
+            let configurations = study.design.configurations.iter().enumerate();
+            for (configuration, levels) in
+                configurations.filter(|(own, _)| study.requests[*own].arguments.contains(&option))
             {
                 for &seed in &study.design.seeds {
                     let others = (&levels[..position], &levels[position + 1..], seed);
-                    groups
-                        .entry(others)
-                        .or_default()
-                        .extend(records.get(&request.id(seed)).map(|record| record.line(2)));
+                    groups.entry(others).or_default().extend(
+                        records.get(&study.id(configuration, seed)).map(|record| record.line(2)),
+                    );
                 }
             }
 
@@ -112,13 +111,14 @@ fn reports_metered(plan: &Plan, study: &Planned) -> bool {
 fn compared_pairs(study: &Planned, records: &Records) -> Vec<[Coverage; 2]> {
     let mut first_runs = BTreeMap::new();
     let mut pairs = Vec::new();
-    for request in &study.requests {
+    for (configuration, request) in study.requests.iter().enumerate() {
         let sets_workload =
             |argument: &&String| WORKLOAD_OPTIONS.iter().any(|option| argument.starts_with(option));
         let workload: Vec<&String> = request.arguments.iter().filter(sets_workload).collect();
         for &seed in &study.design.seeds {
-            if let Some(own) =
-                records.get(&request.id(seed)).and_then(|record| record.header().coverage)
+            if let Some(own) = records
+                .get(&study.id(configuration, seed))
+                .and_then(|record| record.header().coverage)
             {
                 pairs.push([*first_runs.entry((workload.clone(), seed)).or_insert(own), own]);
             }

@@ -16,6 +16,7 @@ mod released;
 mod reports;
 mod site;
 mod slurm;
+mod sound_studies;
 mod study;
 mod study_errors;
 mod study_inputs;

@@ -316,8 +316,8 @@ fn a_gpu_report_is_whole_the_same_on_any_number_of_threads_and_verified() {
     }
     assert_eq!(
         listing(&folder.join("one")).len(),
-        17,
-        "two, three figures in four files each, the table, the page and the manifest"
+        20,
+        "two, three figures in five files each, the table, the page and the manifest"
     );
     let page = fs::read_to_string(folder.join("two/index.html")).unwrap();
     assert!(page.contains("experiments gpu --trace") && page.contains("one&#x2f;index.html"));

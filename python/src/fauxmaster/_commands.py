@@ -71,8 +71,9 @@ def _main(name: str) -> int:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
-    with _program.cleanup:
-        return _native.run_program([name, *arguments], Host())
+    host = Host()
+    with _program.cleanup, host.cleanup:
+        return _native.run_program([name, *arguments], host)
 
 
 def _note_input(event: str, arguments: tuple[Any, ...]) -> None:

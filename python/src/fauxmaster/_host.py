@@ -8,6 +8,7 @@ import platform
 import re
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from copy import deepcopy
 from dataclasses import replace
 from importlib import metadata
@@ -100,6 +101,15 @@ def describe(policies: Sequence[Policy], stored: Mapping[str, StoredCode]) -> di
     }
 
 
+def _files_of(stored: Mapping[str, StoredCode]) -> dict[str, str]:
+    """Return the sources of some functions, by their paths in the subfolder `code`."""
+    files: dict[str, str] = {}
+    for path, text in (file for code in stored.values() for file in code.files().items()):
+        if files.setdefault(path, text) != text:
+            raise PolicyNameError(f"two different modules would both be stored as code/{path}: rename one")
+    return files
+
+
 class Host:
     """What the native part asks of Python during a study. `Interpreter` there explains the attributes."""
 
@@ -110,6 +120,9 @@ class Host:
         relocation: Relocation | None = None,
     ) -> None:
         """Take the code of a plan, a bundle or a manifest. The functions in `given` replace stored ones."""
+        self.description = dict(plan or {})
+        self.cleanup = ExitStack()
+        """What has to stay open until the study has ended."""
         own: Any = (plan or {}).get("own_policies")
         code: Any = (plan or {}).get("code")
         self._policies: dict[str, Any] = own["policies"] if own else {}
@@ -163,14 +176,8 @@ class Host:
         stored = store(
             policies, metrics, "its runs are never reused, and verify needs it: verify(..., [{name}])"
         )
-        files: dict[str, str] = {}
-        for path, text in (file for code in stored.values() for file in code.files().items()):
-            if files.setdefault(path, text) != text:
-                raise PolicyNameError(
-                    f"two different modules would both be stored as code/{path}: rename one"
-                )
         code = {
-            "files": files,
+            "files": _files_of(stored),
             "metrics": list(metrics),
             "parameters": {policy.name: parameter_names(policy.function) for policy in policies},
             "gaps": [
@@ -199,6 +206,48 @@ class Host:
     def with_files(self, names: Sequence[str], with_inputs: bool) -> Host:
         """Make the host of a new study that also names policies as `FILE.py:NAME`."""
         return Host.of([*self._originals, *map(resolve, names)], self._metrics, with_inputs)
+
+    def with_stored_code(self, folder: str, text: str, names: Sequence[str], with_inputs: bool) -> Host:
+        """Do the same for a study in an output folder, which has the code that exists nowhere else."""
+        # That module makes hosts itself.
+        from ._folders import extended
+
+        return self.cleanup.enter_context(extended(self, folder, text, names, with_inputs))
+
+    def joined_with(self, stored: Host, names: Sequence[str], relocation: Relocation) -> Host:
+        """Return a host with the code of this one, and with the functions of another that have these names."""
+        parts = [host.description for host in (stored, self) if host.description]
+        kept = {name: stored._stored[name] for name in names}
+        functions = kept | self._stored
+        policies = {name: policy for name, policy in stored._policies.items() if name in kept} | self._policies
+        codes = [part["code"] for part in parts if "code" in part]
+        parameters = {name: own for code in codes for name, own in code["parameters"].items()}
+        directories = (code["details"]["directory"] for code in codes)
+        description = {
+            "own_policies": {
+                "language": language(),
+                "packages": {name: version(name) for part in parts for name in part["own_policies"]["packages"]},
+                "policies": policies,
+            },
+            "code": {
+                "files": _files_of(functions),
+                "metrics": [name for name in stored.metric_names if name in kept] + self.metric_names,
+                "parameters": {name: parameters.get(name, []) for name in policies},
+                "gaps": self.description.get("code", {}).get("gaps", []),
+                "details": {
+                    "functions": [code.details() for code in functions.values()],
+                    "directory": next(filter(None, directories), None),
+                },
+            },
+        }
+        host = Host(description, self.given, relocation)
+        host.collects, host._watched = self.collects, self._watched
+        return host
+
+    @property
+    def names(self) -> list[str]:
+        """The names of the custom policies and the metric functions."""
+        return list(self._stored)
 
     @property
     def shares_functions(self) -> bool:

@@ -17,7 +17,7 @@ from pyarrow import csv
 from . import _native
 from ._cell import Cell
 from ._display import Svg, Text
-from ._folders import by_name
+from ._folders import by_name, description_of
 from ._hooks import is_class_policy
 from ._host import Host
 from ._metric_functions import MetricFunction, name_of_metric
@@ -28,6 +28,7 @@ from ._progress import Bar
 from ._traces import is_frame, jobs, named_as_in_a_study, saved
 from ._warnings import warn
 from ._why import Case, Explanation, explain
+from ._workloads import with_workloads
 
 
 @dataclass(frozen=True, repr=False)
@@ -66,7 +67,10 @@ class Study:
 
     @cached_property
     def differences(self) -> pa.Table:
-        """`differences.csv`: the mean paired differences from the baseline, with confidence intervals."""
+        """`differences.csv`: the mean paired differences from the baseline, with confidence intervals.
+
+        With `version=2`, it also has `ratio`, `seeds_lower`, `seeds_higher` and `significant`.
+        """
         return self._table("differences.csv")
 
     def figure(self, name: str) -> str:
@@ -89,11 +93,17 @@ class Study:
 
     def _table(self, name: str) -> pa.Table:
         types = dict.fromkeys(["value", "mean", "low", "high"], pa.float64())
+        if name == "differences.csv" and self._has_ratios():
+            types["ratio"] = pa.float64()
         return csv.read_csv(
             self._path(name),
             parse_options=csv.ParseOptions(newlines_in_values=True),
             convert_options=csv.ConvertOptions(column_types=types),
         )
+
+    def _has_ratios(self) -> bool:
+        """Return whether `ratio` is a result. In a study of version 1, it can only be a factor."""
+        return "version" in description_of(self.folder)["studies"][0]["study"]
 
     def _repr_html_(self) -> str:
         """Show the tables and figures below the cell of a notebook."""
@@ -130,7 +140,9 @@ def study(
 
     The study is the path of a file, or that file's fields as a dictionary or as keywords:
 
-    >>> fm.study(run="pack", vary={"policy": ["best-fit", mine]}, seeds=3, out="out/mine")  # doctest: +SKIP
+    >>> fm.study(version=2, run="pack", vary={"policy": ["best-fit", mine]}, out="out/mine")  # doctest: +SKIP
+
+    Pass `version=2` in a new study: its defaults make the policies comparable.
 
     You can use a custom policy wherever a policy name is allowed. If a study file names custom policies,
     pass them in `policies`. A run that raises an exception is reported immediately and listed in `failures`,
@@ -139,9 +151,11 @@ def study(
     A factor such as `"policy.slack": [0, 3600]` varies a parameter of the custom policies. `metrics` may
     contain functions that take a `Replay` and return a number or a dictionary of numbers. If a study file
     names such functions, pass them in `metrics`. An option that names a table also accepts a data frame.
+    The option `trace` also accepts a function that takes a seed, and returns the job table for that seed.
 
     A stored run is reused only if its code, the modules that this code imports and the files that it has read
     are unchanged. The folder keeps the code and the data frames. `with_inputs` also stores the input files.
+    The `study.yaml` in an output folder finds what that folder stores, so you can edit and run it.
 
     The other parameters are options of `experiments run`. `sbatch` is a list of options for Slurm
     or for a cell.
@@ -157,7 +171,7 @@ def study(
     if isinstance(sbatch, str):
         raise TypeError('sbatch is a list, such as ["--partition=short", "--time=30"]')
     given = {**(file if isinstance(file, Mapping) else {}), **fields}
-    plain = _plain(_with_metric_names(given, metrics), functions)
+    plain = _plain(_with_metric_names(with_workloads(given, quick), metrics), functions)
     text = named_as_in_a_study(json.dumps(plain, indent=2, ensure_ascii=False)) + "\n"
     host = Host.of(list(functions.values()), metrics, with_inputs)
     options = written(
@@ -173,7 +187,7 @@ def study(
         print_commands=print_commands,
     )
     content = Path(path).read_text("utf-8", "replace") if path and _is_readable(path) else text
-    with named_in_python(path, content, *sbatch, arguments=options), Bar("runs") as bar:
+    with named_in_python(path, content, *sbatch, arguments=options), Bar("runs") as bar, host.cleanup:
         return _of(out, _native.study_run(path, text, [*options, "--", *sbatch], host, bar.show), host)
 
 

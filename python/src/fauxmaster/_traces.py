@@ -44,7 +44,7 @@ def named(trace: Any, *, cluster: Cluster = None, columns: Columns = None, at: s
 
 @cache
 def _folder() -> tempfile.TemporaryDirectory[str]:
-    return tempfile.TemporaryDirectory(prefix="fauxmaster-")
+    return tempfile.TemporaryDirectory(prefix="fauxmaster-", suffix="-data-frames")
 
 
 def frame_folder() -> str | None:

@@ -5,6 +5,7 @@ use std::num::NonZeroU16;
 use serde::{Deserialize, Serialize};
 
 use super::{Benchmark, Case};
+use crate::study::file::Version;
 
 /// The first seed on which a factor of overcommitment is chosen. It is above every seed that can be reported.
 pub(super) const FIRST_TUNING_SEED: u32 = 100_001;
@@ -68,6 +69,9 @@ pub(super) struct Method {
     /// Whether this is the method of version 3, in which a difference below a metric's threshold is a tie.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_thresholds: bool,
+    /// The version of studies whose confidence intervals and rule of significance the method uses.
+    #[serde(default, skip_serializing_if = "Version::is_first")]
+    pub rule: Version,
 }
 
 /// What such a suite says about a case.
@@ -104,6 +108,10 @@ impl Part<'_> {
 }
 
 impl Benchmark {
+    pub(super) fn rule(&self) -> Version {
+        self.method.as_ref().map_or(Version::First, |method| method.rule)
+    }
+
     pub(super) fn has_thresholds(&self) -> bool {
         self.method.as_ref().is_some_and(|method| method.has_thresholds)
     }

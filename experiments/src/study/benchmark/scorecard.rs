@@ -146,6 +146,8 @@ pub(super) fn rankings<'b>(rows: &[Row<'_>], outcomes: &[Outcome<'b>]) -> Vec<Ra
         Some(Ranking {
             case: vec![row.case.name.clone()],
             metric: METRICS[0].to_owned(),
+            higher_is_better: false,
+            unexplained: None,
             contenders: row.entries.iter().map(contender).collect(),
         })
     };

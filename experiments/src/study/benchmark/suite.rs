@@ -16,7 +16,7 @@ use super::paired::{SAFETY_MEASURES, priority_metrics};
 use super::scorecard::{HARM_METRICS, METRICS};
 use super::{Case, entrants};
 use crate::public_traces::{PUBLIC_TRACES, PublicTrace};
-use crate::study::file::{Map, Mistake, Run, Source, error_in, hint, mistake, parse};
+use crate::study::file::{Map, Mistake, Run, Source, Version, error_in, hint, mistake, parse};
 
 pub(super) const VERSION_1: &str = include_str!("../../../suite.yaml");
 
@@ -376,6 +376,7 @@ impl Suite {
                 self.tuning_seeds.unwrap_or(TUNING_SEED_COUNT)
             },
             has_thresholds: statistics == Statistics::PairedV3,
+            rule: if statistics == Statistics::PairedV3 { Version::Second } else { Version::First },
         })
     }
 

@@ -131,6 +131,7 @@ fn ranking(all: &[Headline<'_>], note: String) -> Option<Chart> {
         let bars = (0_u32..).zip(&scores).map(|(row, it)| Series {
             texts: vec![format!("{}{}", at_least(it.is_censored), signed_percent(of(it), 1))],
             ..Series::new("", Mark::Bars, [(100.0 * of(it), row.into())])
+                .of_policy(&it.entrant.name)
         });
         let x = Axis { group, ..Axis::linear("More machines than the best policy (%)") };
         Panel::new(title, x, Axis::of("", names().cloned()), bars)

@@ -5,7 +5,7 @@ use fauxmaster::metrics::distinct;
 use scheduler::Policy;
 
 use super::WhyArgs;
-use super::ranking::{Contender, MACHINES, Ranking, Sample, can_be_shown, policy_of};
+use super::ranking::{Contender, MACHINES, Ranking, Sample, can_be_shown};
 use crate::study::file::hint;
 use crate::study::plan::Plan;
 
@@ -15,6 +15,8 @@ pub(super) struct Duel<'p> {
     pub case: String,
     pub metric: &'p str,
     pub higher_is_better: bool,
+    /// The study's own metric, if this duel is about another.
+    pub unexplained: Option<&'p str>,
     /// The run that is worse. If the runs tie, it is that of the policy that the user asked about.
     pub loser: Side<'p>,
     pub winner: Side<'p>,
@@ -48,7 +50,7 @@ impl Contender<'_> {
     }
 
     fn is_custom(&self, plan: &Plan) -> bool {
-        self.samples.first().and_then(|sample| policy_of(sample.request)).is_some_and(|name| {
+        self.samples.first().and_then(|sample| sample.request.policy()).is_some_and(|name| {
             plan.own_policies.as_ref().is_some_and(|own| own.policies.contains_key(name))
                 || Policy::by_name(name).is_ok_and(|policy| policy.is_own())
         })
@@ -90,7 +92,11 @@ impl<'p> Pairing<'p> {
         };
         let pairs: Vec<[Side<'p>; 2]> = self.policy.samples.iter().filter_map(both).collect();
         let loss = |[own, rival]: &[Side<'_>; 2]| {
-            if wanted.higher_is_better { rival.value - own.value } else { own.value - rival.value }
+            if self.ranking.higher_is_better {
+                rival.value - own.value
+            } else {
+                own.value - rival.value
+            }
         };
 
         let chosen = if let Some(seed) = wanted.seed {
@@ -118,7 +124,8 @@ impl<'p> Pairing<'p> {
         Ok(Duel {
             case: self.ranking.case.join(", "),
             metric,
-            higher_is_better: wanted.higher_is_better,
+            higher_is_better: self.ranking.higher_is_better,
+            unexplained: self.ranking.unexplained.as_deref(),
             loser: if is_reversed { rival } else { own },
             winner: if is_reversed { own } else { rival },
             is_reversed,

@@ -1,5 +1,7 @@
 //! The sentences and tables of an explanation, for a terminal, a page and other programs.
 
+use std::collections::BTreeSet;
+
 use fauxmaster::internal::{Units, custom_quantity};
 use fauxmaster::measure::{Command, Quantity, quantity};
 use fauxmaster::metrics::{amount, distinct};
@@ -11,7 +13,7 @@ use super::choice::{Duel, Side};
 use super::evictions::{CostlyEviction, Losses};
 use super::observer::{Observed, Stuck};
 use super::pages;
-use super::ranking::{MACHINES, is_negligible, measures_waiting, threshold_of};
+use super::ranking::{MACHINES, is_negligible, measures_packing, measures_waiting, threshold_of};
 use super::rerun::{LastStep, Rerun, Round};
 use super::waiting::{Resource, Shape, clock, shapes, short};
 use crate::chart::table::Table;
@@ -106,7 +108,11 @@ impl Explanation {
             .iter()
             .flat_map(|losses| losses.sections(writer.loser, writer.winner))
             .collect();
-        sections.extend([writer.waiting(&shapes), writer.stranding(&metrics), writer.divergence()]);
+        let mut causes = [writer.waiting(&shapes), writer.stranding(&metrics)];
+        if measures_packing(duel.metric) {
+            causes.reverse();
+        }
+        sections.extend(causes.into_iter().chain([writer.divergence()]));
 
         let lines = |sentences: &[String]| -> String {
             sentences
@@ -217,6 +223,12 @@ impl Writer<'_> {
             false => ", where lower is better",
         };
         let mut sentences = Vec::new();
+        if let Some(own) = duel.unexplained {
+            sentences.push(format!(
+                "This does not explain the study's metric {own}, because it is not known whether less of it is better. \
+                 Add --metric {own} if so, and otherwise --higher-is-better."
+            ));
+        }
         if duel.is_reversed {
             sentences.push(format!(
                 "{winner} does not lose here, so this explains the result of {loser}."
@@ -236,6 +248,15 @@ impl Writer<'_> {
                 amount(threshold, unit)
             ));
         }
+        if !(measures_waiting(duel.metric)
+            || measures_packing(duel.metric)
+            || rerun.losses.is_some())
+        {
+            sentences.push(format!(
+                "This page cannot explain {} itself. It shows how the runs differ in waiting and in packing.",
+                duel.metric
+            ));
+        }
         let own_machines =
             [duel.loser, duel.winner].map(|side| side.sample.record.number(MACHINES));
         if let [Some(of_loser), Some(of_winner)] = own_machines
@@ -246,6 +267,11 @@ impl Writer<'_> {
 
         sentences.push(self.machines());
         sentences.extend(self.other_options());
+        let names =
+            |runs: &BTreeSet<usize>| runs.iter().map(|&run| [*loser, *winner][run]).collect();
+        sentences.extend(rerun.confounders.iter().map(|confounder| {
+            format!("The runs also differ in {}.", confounder.description(names))
+        }));
         if rerun.trial_count > 1 {
             sentences.push(format!(
                 "Of the {} trials, this is number {}, in which the pending tasks differ the most.",

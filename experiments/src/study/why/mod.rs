@@ -58,11 +58,13 @@ pub struct WhyArgs {
     /// Seed of the runs [default: the seed with the median loss]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Metric that decides who wins [default: machines needed, or waiting]
+    /// Metric that decides who wins [default: the study's first metric, or else machines needed, or waiting]
     #[arg(long, value_name = "NAME")]
     metric: Option<String>,
     /// Let the highest value of a study's metric win, not the lowest
-    #[arg(long, requires = "metric")]
+    ///
+    /// The direction of a built-in metric is known, unless you name the metric in a study of version 1.
+    #[arg(long)]
     higher_is_better: bool,
     /// Factor of a study whose levels are compared [default: the policy]
     ///

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
+use fauxmaster::internal::Better;
 use fauxmaster::measure::main_metrics;
 use fauxmaster::metrics::distinct;
 use replay::Scenario;
@@ -19,12 +20,14 @@ use crate::study::store::{Record, key_of};
 pub(super) const MACHINES: &str = "machines";
 
 /// The metrics that get worse when more tasks wait.
-const OF_WAITING: [&str; 13] = [
+const OF_WAITING: [&str; 15] = [
     MACHINES,
     "delay_share",
     "delay_core_hours",
     "delay_gpu_hours",
     "wait_s",
+    "completion_time_s",
+    "large_task_wait_s",
     "bounded_slowdown",
     "task_hours_waited",
     "cpu_waiting",
@@ -34,6 +37,23 @@ const OF_WAITING: [&str; 13] = [
     "pending_count",
     "pending_by_band",
 ];
+
+/// The metrics that follow from where tasks are.
+const OF_PACKING: [&str; 9] = [
+    "stranded_cpu",
+    "stranded_memory",
+    "stranded_gpu",
+    "stranding",
+    "fragmentation",
+    "empty_machines",
+    "machines_empty",
+    "nodes_in_use",
+    "peak_nodes_in_use",
+];
+
+pub(super) fn measures_packing(metric: &str) -> bool {
+    OF_PACKING.contains(&key_of(metric))
+}
 
 pub(super) fn measures_waiting(metric: &str) -> bool {
     OF_WAITING.contains(&key_of(metric))
@@ -54,6 +74,9 @@ pub(in crate::study) struct Ranking<'p> {
     /// The parts of the case's name, such as `gpu` or `offered-load=0.9`.
     pub case: Vec<String>,
     pub metric: String,
+    pub higher_is_better: bool,
+    /// The study's own metric, if the ranking uses another because nothing says in which direction that one improves.
+    pub unexplained: Option<String>,
     pub contenders: Vec<Contender<'p>>,
 }
 
@@ -90,18 +113,13 @@ pub(in crate::study) struct Sample<'p> {
     pub record: &'p Record,
 }
 
-/// Returns the policy that a configuration names, unless it uses the default.
-pub(super) fn policy_of(request: &Request) -> Option<&str> {
-    request.arguments.iter().find_map(|argument| argument.strip_prefix("--policy="))
-}
-
 /// Whether a run certainly has one cell with tasks on its machines. Other runs are explained only if the user names them.
 pub(super) fn can_be_shown(request: &Request) -> bool {
     let hides_cell = |argument: &String| {
         argument == "--recorded"
             || argument.strip_prefix("--transform=").is_some_and(|name| name != "none")
     };
-    policy_of(request) != Some(Scenario::RECORDED) && !request.arguments.iter().any(hides_cell)
+    request.policy() != Some(Scenario::RECORDED) && !request.arguments.iter().any(hides_cell)
 }
 
 /// Returns the rankings of a folder, by the wanted metric.
@@ -152,7 +170,7 @@ fn of_study<'p>(
     let results = Results::new(study, records);
     let design = &study.design;
     let compared = compared_factor(study, wanted.factor.as_deref())?;
-    let metric = deciding_metric(&results, wanted.metric.as_deref())?;
+    let Deciding { metric, higher_is_better, unexplained } = deciding_metric(&results, wanted)?;
 
     let mut rankings: BTreeMap<Vec<usize>, Ranking<'p>> = BTreeMap::new();
     for (configuration, request) in study.requests.iter().enumerate() {
@@ -170,17 +188,25 @@ fn of_study<'p>(
         let ranking = rankings.entry(levels).or_insert(Ranking {
             case,
             metric: metric.clone(),
+            higher_is_better,
+            unexplained: unexplained.clone(),
             contenders: Vec::new(),
         });
 
         let runs = design.seeds.iter().zip(results.records(configuration));
         ranking.contenders.push(Contender {
             name: design.spoken(compared, design.configurations[configuration][compared]),
-            value: if wanted.higher_is_better { -mean } else { mean },
+            value: if higher_is_better { -mean } else { mean },
             can_win: can_be_shown(request),
             has_lost: false,
             is_variant: false,
-            samples: runs.map(|(&seed, record)| Sample { request, seed, record }).collect(),
+            samples: runs
+                .map(|(&seed, record)| Sample {
+                    request: study.request(configuration, seed),
+                    seed,
+                    record,
+                })
+                .collect(),
         });
     }
     Ok(rankings.into_values().collect())
@@ -212,7 +238,7 @@ fn compared_factor(study: &Planned, wanted: Option<&str>) -> anyhow::Result<usiz
         let mut by_other_levels = BTreeMap::new();
         design.configurations.iter().zip(&study.requests).any(|(levels, request)| {
             let others = [&levels[..factor], &levels[factor + 1..]];
-            *by_other_levels.entry(others).or_insert(policy_of(request)) != policy_of(request)
+            *by_other_levels.entry(others).or_insert(request.policy()) != request.policy()
         })
     };
     let changes_scheduler =
@@ -224,21 +250,47 @@ fn compared_factor(study: &Planned, wanted: Option<&str>) -> anyhow::Result<usiz
         .unwrap_or(first))
 }
 
-/// Returns the wanted metric, or else the machines needed, or else the first metric of the study that measures waiting.
-fn deciding_metric(results: &Results<'_>, wanted: Option<&str>) -> anyhow::Result<String> {
-    if let Some(wanted) = wanted {
-        ensure!(
-            results.has(wanted),
-            "--metric: no run has a number `{wanted}`; `results.csv` names the metrics"
-        );
-        return Ok(wanted.to_owned());
-    }
+/// The metric that decides who wins.
+struct Deciding {
+    metric: String,
+    higher_is_better: bool,
+    /// The study's own metric, if it cannot be used.
+    unexplained: Option<String>,
+}
+
+/// Returns the wanted metric, or else the study's first one whose direction is known, or else one that measures waiting.
+fn deciding_metric(results: &Results<'_>, wanted: &WhyArgs) -> anyhow::Result<Deciding> {
     let planned = results.study;
-    let shown = planned.study.metrics.iter().chain(&planned.suited).map(String::as_str);
-    let mut candidates = [MACHINES]
-        .into_iter()
-        .chain(shown)
-        .chain(main_metrics(planned.study.run.command()).iter().copied());
-    let metric = candidates.find(|metric| measures_waiting(metric) && results.has(metric));
-    Ok(metric.context("no run measures waiting: name another metric with --metric")?.to_owned())
+    let is_higher_better = |metric: &str| planned.better(metric) == Some(Better::Higher);
+    if let Some(metric) = wanted.metric.clone() {
+        ensure!(
+            results.has(&metric),
+            "--metric: no run has a number `{metric}`; `results.csv` names the metrics"
+        );
+        // In a study of version 1, the lowest value of a named metric has always won.
+        let knows_direction = !planned.study.version.is_first();
+        let higher_is_better =
+            wanted.higher_is_better || knows_direction && is_higher_better(&metric);
+        return Ok(Deciding { metric, higher_is_better, unexplained: None });
+    }
+
+    let own: Vec<String> =
+        planned.named_metrics().into_iter().flat_map(|name| results.metrics_of(&name)).collect();
+    if wanted.higher_is_better {
+        let metric = own
+            .into_iter()
+            .next()
+            .context("--higher-is-better needs --metric, because the study names no metric")?;
+        return Ok(Deciding { metric, higher_is_better: true, unexplained: None });
+    }
+    let usual = [MACHINES].into_iter().chain(planned.suited.iter().map(String::as_str));
+    let mut usual = usual.chain(main_metrics(planned.study.run.command()).iter().copied());
+    let metric = (own.iter().map(String::as_str).find(|metric| planned.better(metric).is_some()))
+        .or_else(|| usual.find(|metric| measures_waiting(metric) && results.has(metric)))
+        .context("no run measures waiting: name another metric with --metric")?;
+    Ok(Deciding {
+        metric: metric.to_owned(),
+        higher_is_better: is_higher_better(metric),
+        unexplained: own.first().filter(|first| *first != metric).cloned(),
+    })
 }

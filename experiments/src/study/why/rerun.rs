@@ -12,6 +12,7 @@ use super::evictions::{self, Losses};
 use super::observer::{Observed, Question};
 use super::ranking::MACHINES;
 use super::waiting::{Resource, Weight, divergence_us, shapes};
+use crate::study::confounders::{self, Confounder};
 use crate::study::file::Run;
 use crate::study::lab::{Lab, Request};
 use crate::study::store::key_of;
@@ -49,6 +50,8 @@ pub(super) struct Rerun {
     pub losses: Option<Losses>,
     /// Whether the runs agree with the first round, and with the stored runs as far as these can be compared.
     pub is_reproduced: bool,
+    /// The settings in which the loser (0) and the winner (1) differ, although their options do not ask for that.
+    pub confounders: Vec<Confounder>,
 }
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a number of machines")]
@@ -150,6 +153,7 @@ pub(super) fn both(lab: &Lab<'_>, duel: &Duel<'_>) -> anyhow::Result<Rerun> {
         divergence_us,
         losses,
         is_reproduced,
+        confounders: confounders::among(&[of_loser, of_winner], lab),
     })
 }
 

@@ -171,6 +171,7 @@ pub(super) fn contest_of<'b>(
         field: Field {
             standings,
             threshold: benchmark.has_thresholds().then(|| threshold_of(measure)),
+            rule: benchmark.rule(),
         },
         is_left_out: false,
         with_long_waits: Vec::new(),

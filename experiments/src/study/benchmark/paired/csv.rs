@@ -10,6 +10,7 @@ use crate::study::benchmark::runs::Outcome;
 use crate::study::benchmark::tables::{
     HARM_COLUMNS, SEARCH_COLUMNS, csv, flag, kind, search_values,
 };
+use crate::study::file::Version;
 use crate::study::results::fields;
 
 const RUN_COLUMNS: &str = "case,policy,seed,kind,tolerance";
@@ -68,8 +69,8 @@ pub(super) fn of_timings(outcomes: &[Outcome<'_>]) -> Output {
 }
 
 /// Returns the columns of a mean and of the two ends of its interval.
-fn estimate(samples: Option<&Samples>) -> Vec<Option<f64>> {
-    let interval = samples.and_then(Samples::interval);
+fn estimate(samples: Option<&Samples>, rule: Version) -> Vec<Option<f64>> {
+    let interval = samples.and_then(|samples| samples.interval(rule));
     vec![
         samples.and_then(Samples::mean),
         interval.map(|interval| interval.low),
@@ -99,7 +100,7 @@ pub(super) fn of_cases(answers: &Answers<'_>) -> Output {
                 rival.map(|rival| samples.minus(&rival.samples, rival.samples.center().value));
             let mut numbers =
                 vec![flag(case.is_control), samples.mean(), contest.bounds.mean(), over_best];
-            numbers.extend(estimate(over_rival.as_ref()));
+            numbers.extend(estimate(over_rival.as_ref(), field.rule));
             numbers.push(flag(samples.censored_count() > 0));
             rows.push((fields(texts), numbers));
         }
@@ -135,7 +136,8 @@ pub(super) fn of_pairs(benchmark: &Benchmark, answers: &Answers<'_>) -> Output {
                     &rival.entrant.name,
                     verdict,
                 ];
-                let mut numbers = estimate(Some(&own.samples.minus(&rival.samples, 1.0)));
+                let mut numbers =
+                    estimate(Some(&own.samples.minus(&rival.samples, 1.0)), field.rule);
                 let counts = [own.samples.0.len(), own.samples.higher_count(&rival.samples)];
                 numbers.extend(counts.map(|count| Some(count as f64)));
                 let recovery =

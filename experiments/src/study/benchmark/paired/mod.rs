@@ -214,6 +214,8 @@ pub(super) fn rankings<'b>(benchmark: &Benchmark, outcomes: &[Outcome<'b>]) -> V
         Ranking {
             case: [case.name.clone()].into_iter().chain(variant).chain(recovery).collect(),
             metric: (*measure).to_owned(),
+            higher_is_better: false,
+            unexplained: None,
             contenders: field.standings.iter().map(contender).collect(),
         }
     };

@@ -141,6 +141,7 @@ pub(super) fn field_of<'b>(
     Field {
         standings: benchmark.entrants.iter().filter_map(standing).collect(),
         threshold: threshold.map(|threshold| threshold.value),
+        rule: benchmark.rule(),
     }
 }
 
@@ -207,7 +208,10 @@ impl<'b> Summary<'b> {
         for (group, harm) in self.main_harms().enumerate() {
             let series = harm.field.standings.iter().filter_map(|standing| {
                 let datum = point(ranking.distances.standing_of(standing.entrant)?, standing)?;
-                Some(Series::new(&standing.entrant.name, Mark::Points, [datum]))
+                Some(
+                    Series::new(&standing.entrant.name, Mark::Points, [datum])
+                        .of_policy(&standing.entrant.name),
+                )
             });
             let x = Axis::linear(format!(
                 "Extra machines (%), if {} of the demand may wait",

@@ -6,6 +6,7 @@ use super::{
     DELAY, DELAY_OF_BANDS, METRICS, Overview, PRODUCTION_DELAY, borg_control, find, higher_bands,
     lost_work, measures, neglecting, with_long_delay,
 };
+use crate::chart::look::Choice;
 use crate::chart::table::Table;
 use crate::chart::{Axis, Chart, Datum, Mark, Panel, Series};
 use crate::number::percent;
@@ -20,6 +21,7 @@ use crate::study::benchmark::runs::Outcome;
 use crate::study::benchmark::tables::csv;
 use crate::study::benchmark::{Benchmark, Entrant};
 use crate::study::results::fields;
+use crate::svg::Colour;
 
 pub(in super::super) const ABOUT_DELAY: &str = "Delay is the share of the tasks' time that goes into waiting or into work that is lost, weighted by size.";
 
@@ -243,8 +245,10 @@ fn panel(contests: &[&Contest<'_>], label: &str, factor: f64, group: usize) -> P
             .map(|(row, standing)| Datum {
                 x_error: standing
                     .samples
-                    .interval()
+                    .interval(field.rule)
                     .map(|ends| [ends.low.max(0.0) * factor, ends.high * factor]),
+                // The hatching tells the kinds of recovery apart.
+                look: Choice { pattern: None, ..Choice::of_policy(&standing.entrant.name) },
                 ..Datum::at(standing.center.value * factor, row.into())
             })
             .collect()
@@ -262,6 +266,7 @@ fn panel(contests: &[&Contest<'_>], label: &str, factor: f64, group: usize) -> P
     let series = contests.iter().enumerate().map(|(position, contest)| Series {
         texts: marks(position),
         ..Series::new(contest.recovery.map_or("", Recovery::name), Mark::Bars, bars(&contest.field))
+            .coloured(Colour::Muted)
     });
     let names = contests[0].field.standings.iter().map(|standing| standing.entrant.name.clone());
     Panel::new(

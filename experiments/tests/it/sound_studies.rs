@@ -1,0 +1,357 @@
+//! What keeps a study from misleading its author: cautions, version 2, `${seed}`, and the extension of a received folder.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
+use std::fs;
+
+use fauxmaster::metrics::distinct;
+
+use crate::site::{Row, Site};
+
+/// Ann's four long jobs fill one machine, and Bob's two short ones wait for them unless users take turns.
+const TWO_USERS: &str = "submit,duration,cpu,user\n0,1000,1,ann\n0,1000,1,ann\n0,1000,1,ann\n0,1000,1,ann\n0,10,1,bob\n0,10,1,bob\n";
+
+/// Jobs arrive for 100 s, in which one of four cores is busy. The last two run for another 1,900 s, one after the other.
+const LONG_TAIL: &str = "submit,duration,cpu\n0,100,1\n100,950,4\n100,950,4\n";
+
+const ON_ONE_MACHINE: &str =
+    "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4', pass-every: 0s }\n";
+
+fn site(jobs: &str, study: &str) -> Site {
+    let site = Site::new(study);
+    site.write("jobs.csv", jobs);
+    site
+}
+
+fn values(site: &Site, metric: &str) -> Vec<f64> {
+    let rows = site.rows("out/results.csv");
+    rows.iter().filter(|row| row["metric"] == metric).map(|row| number(row, "value")).collect()
+}
+
+fn number(row: &Row, column: &str) -> f64 {
+    row[column].parse().unwrap()
+}
+
+/// Runs the study, and checks that the terminal and the page have `words` once, before the first result.
+#[track_caller]
+fn assert_cautions(site: &Site, words: &str) {
+    let said = site.run("run study.yaml --out out");
+    let page = site.read("out/index.html").replace("&#x27;", "'").replace("&#x2f;", "/");
+    for (text, first_result) in
+        [(&said, said.find('┌')), (&page, page.find("<figure").or(page.find("<table")))]
+    {
+        assert_eq!(text.matches(words).count(), 1, "{words}: {said}");
+        assert!(text.find(words) < first_result, "{words}: {said}");
+    }
+}
+
+#[test]
+fn a_warning_of_the_runs_appears_once_with_its_cure_and_version_2_cures_it() {
+    let study = format!(
+        "{ON_ONE_MACHINE}vary: {{ policy: [best-fit, e-pvm] }}\nmetrics: [cpu_allocation, wait_s.max]\n"
+    );
+    let site = site(LONG_TAIL, &study);
+    assert_cautions(&site, "after the end of the trace");
+    assert_cautions(&site, "by `version: 2`, or stop the replay there with `until: 100s`");
+    assert_eq!(distinct(values(&site, "cpu_allocation")), [(100.0 + 4.0 * 1900.0) / 8000.0]);
+
+    site.write("study.yaml", &format!("version: 2\n{study}"));
+    assert!(!site.run("run study.yaml --out out").contains("after the end of the trace"));
+    assert_eq!(distinct(values(&site, "cpu_allocation")), [0.25]);
+    assert_eq!(distinct(values(&site, "wait_s.max")), [950.0], "the waits cover the whole drain");
+    site.run("verify out");
+}
+
+#[test]
+fn a_warning_of_some_runs_names_their_level() {
+    let study = "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=${cores}' }\nvary: { cores: [2, 4], policy: [best-fit, e-pvm] }";
+    assert_cautions(&site(LONG_TAIL, study), "with cores 2, the cell is too small");
+}
+
+#[test]
+fn a_policys_own_queue_order_is_named_and_version_2_removes_it() {
+    let study = format!(
+        "{ON_ONE_MACHINE}vary: {{ policy: [borg-hybrid, kube-1.34] }}\nseeds: 1\nmetrics: [wait_s.mean]\n"
+    );
+    let site = site(TWO_USERS, &study);
+    let orders = "round-robin for borg-hybrid";
+    assert_cautions(&site, orders);
+    assert_cautions(&site, "borg for borg-hybrid; kubernetes for kube-1.34");
+    assert_eq!(distinct(values(&site, "wait_s.mean")).len(), 2);
+    assert!(site.run("why out").contains(orders));
+
+    site.write("study.yaml", &format!("version: 2\n{study}"));
+    assert!(!site.run("run study.yaml --out out").contains("queue order"));
+    assert_eq!(distinct(values(&site, "wait_s.mean")).len(), 1);
+
+    site.write(
+        "study.yaml",
+        &format!("version: 2\n{}", study.replace("pass-every", "queue: policy, pass-every")),
+    );
+    assert_cautions(&site, orders);
+    site.write(
+        "study.yaml",
+        &format!("version: 2\n{ON_ONE_MACHINE}vary: {{ queue: [null, round-robin] }}"),
+    );
+    assert!(!site.run("run study.yaml --out out").contains("also differ"));
+}
+
+#[test]
+fn any_default_that_follows_from_a_varied_option_is_named() {
+    let study = "version: 2\nrun: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4' }\nvary: { rules: [replay, master] }\nseeds: 1";
+    let site = site(TWO_USERS, study);
+    assert_cautions(&site, "`after-eviction`: continue for replay; restart for master");
+    assert_cautions(&site, "`grace-period`: off for replay; 10s for master");
+
+    site.write("study.yaml", "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4' }\nvary: { usage-ratio: [null, 'cpu=0.5,ram=0.5'] }\nseeds: 1");
+    assert_cautions(
+        &site,
+        "`accounting`: limits for usage-ratio default; reclaimed for cpu=0.5,ram=0.5",
+    );
+}
+
+#[test]
+fn the_usual_mistakes_of_a_design_are_pointed_out() {
+    let log = "version: 2\nrun: replay\nvary: { queue: [fcfs, easy] }\n";
+    for (fields, words) in [
+        (
+            "options: { trace: 'swf:log.swf', warm-up: 1m }\nseeds: 1",
+            "one seed gives no confidence interval",
+        ),
+        ("options: { trace: 'swf:log.swf', warm-up: 1m }", "all seeds give the same results"),
+        (
+            "options: { trace: 'swf:log.swf', warm-up: 1m }\nresample: true\nseeds: 3",
+            "3 seeds are too few",
+        ),
+        ("options: { trace: 'swf:log.swf', warm-up: 0s }", "there is no warm-up"),
+        (
+            "options: { trace: 'swf:log.swf', warm-up: 1m, offered-load: 0.05 }",
+            "no job ever queued",
+        ),
+        (
+            "options: { trace: 'swf:log.swf', warm-up: 1m, offered-load: 0.05 }",
+            "all levels of `queue` have the same results",
+        ),
+        (
+            "options: { trace: 'swf:log.swf', warm-up: 1m, offered-load: 3, drain: true }",
+            "the queue is overloaded",
+        ),
+    ] {
+        assert_cautions(&Site::new(&format!("{log}{fields}")), words);
+    }
+
+    let sound = Site::new(
+        "version: 2\nrun: compact\noptions: { trace: 'part:30,seed=${seed}:google-2011-t0', trials: 1 }\nvary: { policy: [borg-hybrid, random-fit] }",
+    );
+    assert!(sound.run("run study.yaml --out out").starts_with("summary\n"));
+}
+
+#[test]
+fn a_winner_of_every_resample_is_significant_in_version_2_and_gets_a_note_before() {
+    let study = "run: replay\noptions: { trace: 'swf:log.swf', warm-up: 0s, drain: true }\nvary: { queue: [fcfs, easy] }\nresample: true\nseeds: 40\nmetrics: [wait_s.mean]\n";
+    let site = Site::new(study);
+    site.write("log.swf", include_str!("../../../examples/table/jobs.swf"));
+    assert_cautions(&site, "easy has a lower `wait_s.mean` than the baseline in all 40 seeds");
+    let first = site.rows("out/differences.csv").remove(0);
+    assert!(number(&first, "high") > 0.0 && !first.contains_key("ratio"));
+
+    site.write("study.yaml", &format!("version: 2\n{study}"));
+    assert!(!site.run("run study.yaml --out out").contains("although the interval"));
+    let second = site.rows("out/differences.csv").remove(0);
+    assert_eq!(first["mean"], second["mean"]);
+    let waits = values(&site, "wait_s.mean");
+    let (fcfs, easy) = waits.split_at(40);
+    let smallest_gain =
+        fcfs.iter().zip(easy).map(|(fcfs, easy)| fcfs - easy).fold(f64::MAX, f64::min);
+    assert!((number(&second, "high") / smallest_gain + 1.0).abs() < 1e-3);
+    let ratio = easy.iter().sum::<f64>() / fcfs.iter().sum::<f64>();
+    assert!((number(&second, "ratio") / ratio - 1.0).abs() < 1e-3);
+    assert_eq!(
+        ["seeds_lower", "seeds_higher", "significant"].map(|column| &*second[column]),
+        ["40", "0", "true"]
+    );
+    assert!(site.read("out/differences.tex").contains("Ratio"));
+}
+
+#[test]
+fn the_seed_chooses_the_workload_in_both_versions() {
+    let study = "run: compact\noptions: { trace: 'part:30,seed=${seed}:google-2011-t0', trials: 1 }\nseeds: [3, 8]\nmetrics: [task_count]\ntables: [{ name: tasks, caption: 'On ${trace}.' }]\n";
+    for version in ["", "version: 2\n"] {
+        let site = Site::new(&format!("{version}{study}"));
+        assert!(site.run("run study.yaml --out out").contains("Seeds vary the workload"));
+        let task_counts = values(&site, "task_count");
+        assert_ne!(task_counts[0], task_counts[1]);
+        assert!(site.read("out/index.html").contains("On part:30,seed=SEED:google-2011-t0."));
+        site.run("verify out");
+
+        site.write("study.yaml", &format!("{version}{}", study.replace("${seed}", "8")));
+        assert!(site.run("run study.yaml --out out").contains("2 runs, 1 of them done before"));
+        assert_eq!(values(&site, "task_count"), [task_counts[1]; 2]);
+    }
+
+    let site = site(
+        TWO_USERS,
+        "run: replay\noptions: { trace: 'jobs-${seed}.csv', cluster: '1:cpu=4' }\nseeds: 2",
+    );
+    site.write("jobs-1.csv", TWO_USERS);
+    let (_, complained) = site.ends(2, "run study.yaml --out out");
+    assert!(
+        complained.contains("study.yaml:2: field `options.trace`") && complained.contains("seed=2"),
+        "{complained}"
+    );
+    site.write("study.yaml", "version: 3\nrun: pack");
+    assert!(site.ends(2, "run study.yaml --out out").1.contains("study.yaml:1: field `version`"));
+}
+
+#[test]
+fn why_explains_the_studys_metric_or_says_that_it_cannot() {
+    let study = "run: replay\noptions: { trace: jobs.csv, cluster: '4:cpu=4' }\nvary: { policy: [best-fit, kube-1.34] }\nseeds: 1\n";
+    let site = site(
+        "submit,duration,cpu\n0,600,1\n1,600,1\n2,600,1\n",
+        &format!("{study}metrics: [empty_machines]"),
+    );
+    site.run("run study.yaml --out out");
+    assert!(site.run("why out").starts_with(
+        "Why kube-1.34 is behind best-fit\nEmpty machines with seed 1, where higher is better"
+    ));
+    assert!(
+        site.run("why out --metric empty_machines").starts_with("Why best-fit is behind"),
+        "as in release 0.5"
+    );
+
+    site.write("study.yaml", &format!("{study}metrics: [placed_by_policy]"));
+    site.run("run study.yaml --out out");
+    assert!(site.run("why out").contains("does not explain the study's metric placed_by_policy"));
+    assert!(
+        site.run("why out --higher-is-better").contains("cannot explain placed_by_policy itself")
+    );
+}
+
+/// Returns a site whose folder `artifact` has a finished study with its input, which exists nowhere else.
+fn received() -> Site {
+    let site = site(
+        TWO_USERS,
+        &format!("version: 2\n{ON_ONE_MACHINE}vary: {{ policy: [best-fit] }}\nseeds: 2\n"),
+    );
+    site.run("run study.yaml --out artifact --with-inputs");
+    fs::remove_file(site.path("jobs.csv")).unwrap();
+    site.write(
+        "artifact/study.yaml",
+        &site
+            .read("study.yaml")
+            .replace("[best-fit]", "[best-fit, e-pvm]")
+            .replace("seeds: 2", "seeds: 3"),
+    );
+    site
+}
+
+#[test]
+fn a_received_study_is_extended_from_its_stored_inputs_and_runs() {
+    let site = received();
+    assert!(
+        site.run("run artifact/study.yaml --out more --dry-run")
+            .ends_with("6 runs: 2 done, 4 to do\n")
+    );
+    assert!(!site.path("more").exists());
+    for out in ["more", "artifact"] {
+        assert!(
+            site.run(&format!("run artifact/study.yaml --out {out}"))
+                .contains("6 runs, 2 of them done before")
+        );
+        assert_eq!(site.read(&format!("{out}/inputs/jobs.csv")), TWO_USERS);
+        site.run(&format!("verify {out}"));
+    }
+
+    site.write("jobs.csv", LONG_TAIL);
+    let (said, complained) = site.ends(0, "run artifact/study.yaml --out other");
+    assert!(
+        said.contains("0 of them done before") && complained.contains("differs from its copy"),
+        "{complained}"
+    );
+}
+
+#[test]
+fn another_build_of_the_same_commit_reuses_only_the_runs_that_it_reproduces() {
+    for is_forged in [false, true] {
+        let site = received();
+        let mut program = fs::read(env!("CARGO_BIN_EXE_experiments")).unwrap();
+        program.push(0);
+        fs::copy(env!("CARGO_BIN_EXE_experiments"), site.path("experiments")).unwrap();
+        fs::write(site.path("experiments"), program).unwrap();
+        for name in site.files("artifact/runs").keys().filter(|_| is_forged) {
+            let name = format!("artifact/runs/{name}");
+            site.write(&name, &site.read(&name).replace(" 1000 ", " 999 "));
+        }
+
+        let mut command = std::process::Command::new(site.path("experiments"));
+        let output = command
+            .args(["run", "artifact/study.yaml", "--out", "more"])
+            .current_dir(&site.folder)
+            .output()
+            .unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let expected = if is_forged {
+            ["0 of them done before", "give other results here"]
+        } else {
+            ["2 of them done before", "another installation"]
+        };
+        assert!(expected.iter().all(|words| said.contains(words)), "{said}");
+    }
+}
+
+/// Returns the shapes of the last key in an SVG's legend, without their coordinates.
+fn key_before(svg: &str, name: &str) -> Vec<String> {
+    let before = &svg[..svg.find(&format!(">{name}<")).unwrap()];
+    let shapes = before.lines().rev().skip(1).take_while(|line| line.starts_with("<path"));
+    shapes
+        .map(|shape| {
+            shape.replace(|sign: char| sign.is_ascii_digit() || sign == '.' || sign == '-', "")
+                + shape.split('#').nth(1).map_or("", |colour| &colour[..6])
+        })
+        .collect()
+}
+
+#[test]
+fn a_policy_looks_the_same_in_every_figure_and_the_caption_is_no_part_of_the_pdf() {
+    let study = |policies: &str, more: &str| {
+        let site = Site::new(&format!(
+            "run: pack\noptions: {{ trace: 'cell:cell.yaml' }}\nvary: {{ policy: [{policies}], machines: [8, 12] }}\nseeds: 2\n{more}\nfigures:
+  - {{ name: lines, x: machines, metric: pending_count }}
+  - {{ name: bars, kind: bars, x: policy, metric: pending_count, only: {{ machines: 8 }} }}"
+        ));
+        site.run("run study.yaml --out out");
+        site
+    };
+    let one = study("borg-hybrid, kube-1.34, nomad-spread, shape-fit-2", "");
+    let two = study("shape-fit-2, nomad-spread", "notes: below");
+    for policy in ["shape-fit-2", "nomad-spread"] {
+        let [first, second] =
+            [&one, &two].map(|site| key_before(&site.read("out/lines.svg"), policy));
+        assert!(!first.is_empty());
+        assert_eq!(first, second, "{policy}");
+    }
+    assert!(
+        two.read("out/bars.svg").contains("fill=\"#882255\"")
+            && !two.read("out/bars.svg").contains("fill=\"#0072b2\"")
+    );
+    let styled = study(
+        "shape-fit-2, nomad-spread",
+        "styles: { shape-fit-2: { colour: blue, marker: circle } }",
+    );
+    assert_eq!(
+        key_before(&styled.read("out/lines.svg"), "shape-fit-2"),
+        key_before(&one.read("out/lines.svg"), "borg-hybrid")
+    );
+
+    assert!(one.read("out/lines.caption.tex").starts_with("Mean of 2 seeds."));
+    assert!(!two.path("out/lines.caption.tex").exists());
+    if experiments::chart::HAS_PDF {
+        let plain = study("shape-fit-2, nomad-spread", "");
+        let text_count = |site: &Site| {
+            String::from_utf8_lossy(&fs::read(site.path("out/lines.pdf")).unwrap())
+                .matches(" Tj")
+                .count()
+        };
+        assert!(text_count(&plain) + 2 <= text_count(&two));
+    }
+}
