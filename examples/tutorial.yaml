@@ -1,3 +1,4 @@
+version: 2
 title: Placement under load
 run: replay
 options:
@@ -12,7 +13,6 @@ labels:
   borg-hybrid: Borg-style
   kube-default: Kubernetes
   random-fit: Random
-notes: caption
 figures:
   - { name: waiting, x: offered-load, metric: cpu_waiting }
 tables:

@@ -27,6 +27,7 @@ class Defer(fm.Policy):
 
 
 study = fm.study(
+    version=2,
     run="replay",
     options={
         "trace": jobs,

@@ -27,12 +27,13 @@ def missed_deadlines_share(replay):
 
 
 study = fm.study(
+    version=2,
     run="replay",
     options={"trace": jobs, "cluster": "2:cpu=4"},
     vary={"policy": ["borg-hybrid", EarliestDeadline]},
     metrics=[missed_deadlines_share, "wait_s.mean"],
     resample=True,
-    seeds=10,
+    seeds=40,
     out="out/own-questions-deadlines",
 )
 print(study.summary())

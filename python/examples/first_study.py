@@ -9,6 +9,7 @@ def tightest(task, machines):
 
 
 study = fm.study(
+    version=2,
     run="compact",
     options={"trace": "part:100:google-2011-t0", "trials": 1},
     vary={"policy": ["borg-hybrid", tightest]},

@@ -1,7 +1,8 @@
+version: 2
 run: replay
-options: { trace: "part:100:google-2011-4h", start: empty }
+options: { trace: "part:100,seed=${seed}:google-2011-4h", start: empty }
 vary:
   policy: [borg-hybrid, kube-default, random-fit]
   offered-load: [0.9, 0.95]
-seeds: 3
+seeds: 5
 metrics: [cpu_waiting]

@@ -1,11 +1,11 @@
+version: 2
 run: replay
-options: { trace: "swf:examples/table/jobs.swf", drain: true, warm-up: 0s }
+options: { trace: "swf:examples/table/jobs.swf", drain: true }
 vary:
   queue: [fcfs, easy]
-seeds: 5
+seeds: 40
 labels: { fcfs: FCFS, easy: EASY backfilling }
 resample: true
-notes: caption
 figures:
   - { name: slowdown, kind: cdf, metric: job_slowdown, log: x, caption: "Replays of ${trace}." }
 tables:

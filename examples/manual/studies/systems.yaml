@@ -1,3 +1,4 @@
+version: 2
 run: compact
 options: { trace: "part:${size}:google-2011-t0", trials: 1 }
 vary:
