@@ -22,7 +22,7 @@ pub use crate::kube::trial::{ClusterSchedulerArgs, lift, place_all, trial_count}
 pub use crate::measure::names::{Better, better, custom_quantity, title};
 pub use crate::measure::observe::{Observer, Stage};
 pub use crate::measure::settings::{Settings, comparable_defaults, settings_of};
-pub use crate::measure::values::Periods;
+pub use crate::measure::values::Extent;
 use crate::measure::{Input, Setup};
 pub use crate::metered::{Coverage, METERED};
 pub use crate::ordered::Ordered;

@@ -1,5 +1,5 @@
 //! The 95 % confidence interval of a mean that respects skew. Studies of version 2 and the benchmark suite v3 use it, and
-//! call a difference significant exactly if its interval excludes 0.
+//! call a difference significant if its interval excludes 0.
 //!
 //! Waits have long tails. A sample that contains an outlier makes Student's interval include 0, although all differences
 //! have one sign. A sample that lacks the outliers makes that interval end far too early. So the two ends are found in

@@ -59,6 +59,11 @@ def test_a_function_makes_the_workload_of_each_seed(tmp_path, capfd):
 
     assert run(tmp_path, jobs, seeds=4).reused_count == 6
     assert fm.verify(tmp_path / "out")
+    file = tmp_path / "out/study.yaml"
+    file.write_text(file.read_text().replace('"seeds": 4', '"seeds": 5'))
+    with pytest.raises(ValueError, match="only the study's script can add seeds"):
+        fm.study(file, out=tmp_path / "more")
+    assert "several seeds have the same workload" in run(tmp_path / "same", lambda seed: jobs(1)).summary()
     with pytest.raises(TypeError, match=r"has to return a job table.*write \$\{seed\}"):
         run(tmp_path, lambda seed: f"generated:vm,seed={seed}")
 

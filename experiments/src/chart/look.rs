@@ -51,7 +51,7 @@ struct Owner {
     pattern: usize,
 }
 
-/// The policies that the benchmark and the guides compare. No other policy has the colour of the first five.
+/// The policies that the benchmark and the guides compare. No other placement policy has the colour of the first five.
 const OWNERS: [Owner; 14] = {
     const fn owner(name: &'static str, hue: Hue, pattern: usize) -> Owner {
         Owner { name, hue, pattern }

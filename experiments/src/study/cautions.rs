@@ -1,9 +1,9 @@
 //! What a reader has to know before the first result of a study: the warnings of its runs, the settings that differ unasked,
 //! and the usual mistakes in a design. Each caution appears once, and names its cure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use fauxmaster::internal::{PERCENTILE_COUNT_MIN, Periods, Sampling};
+use fauxmaster::internal::{Extent, PERCENTILE_COUNT_MIN, Sampling};
 use fauxmaster::metrics::{amount, distinct};
 use replay::metrics::{METRICS, Unit};
 use serde::Serialize;
@@ -11,10 +11,12 @@ use warnings::{Spelling, Warning};
 
 use super::design::listed;
 use super::file::{Compare, Run, Statistic};
-use super::lab::Variation;
+use super::inputs::Input;
+use super::lab::{Variation, option_of};
+use super::options::Known;
 use super::results::Results;
 use super::store::key_of;
-use super::view;
+use super::{figure, table, view};
 use crate::number::{count, counted};
 use crate::replay::verdict::QUEUED_S_MIN;
 use crate::report::LINES_MAX;
@@ -30,6 +32,12 @@ const START_SHARE_MAX: f64 = 0.01;
 
 /// A cell is overloaded if the mean job waits for more than this share of the arrivals. An offered load of 1.2 gets there.
 const WAIT_SHARE_MAX: f64 = 0.1;
+
+/// A warm-up is too long if it takes more than this share of the arrivals. Our choice.
+const WARM_UP_SHARE_MAX: f64 = 0.75;
+
+/// An offered load that is missed by less than this share is worth only a note. Our choice.
+const LOAD_ERROR_MAX: f64 = 0.05;
 
 /// A sentence above the results, without its full stop.
 #[derive(Clone, Debug, Serialize)]
@@ -56,7 +64,7 @@ impl Caution {
 }
 
 /// Returns the cautions of a study, with the warnings first.
-pub(super) fn of(results: &Results<'_>) -> Vec<Caution> {
+pub(super) fn of(results: &Results<'_>, inputs: &[Input]) -> Vec<Caution> {
     let named = results.study.named_metrics();
     let has_defaults =
         results.study.study.figures.is_none() || results.study.study.tables.is_none();
@@ -64,6 +72,7 @@ pub(super) fn of(results: &Results<'_>) -> Vec<Caution> {
     let shown = distinct(named.into_iter().chain(of_defaults));
     let check = Check {
         results,
+        inputs,
         numbers: shown.iter().filter(|metric| results.has(metric)).cloned().collect(),
         shown,
         finished: (0..results.study.requests.len()).filter(|&own| results.is_whole(own)).collect(),
@@ -72,9 +81,11 @@ pub(super) fn of(results: &Results<'_>) -> Vec<Caution> {
     let mut cautions = check.of_runs();
     cautions.extend(check.confounders());
     let of_design = [
+        Check::resized,
         Check::idle,
         Check::overloaded,
         Check::cold,
+        Check::mostly_warm_up,
         Check::without_effect,
         Check::seeds,
         Check::sweeps,
@@ -87,6 +98,8 @@ pub(super) fn of(results: &Results<'_>) -> Vec<Caution> {
 
 struct Check<'a> {
     results: &'a Results<'a>,
+    /// The files that the options name.
+    inputs: &'a [Input],
     /// The metrics that the study shows, and those of them that are single numbers.
     shown: Vec<String>,
     numbers: Vec<String>,
@@ -120,8 +133,8 @@ impl Check<'_> {
         self.results.sample(configuration, metric, None).statistic(Statistic::Mean)
     }
 
-    fn periods(&self, configuration: usize) -> Option<Periods> {
-        self.results.records(configuration).next()?.header().periods
+    fn extent(&self, configuration: usize) -> Option<Extent> {
+        self.results.records(configuration).next()?.header().extent
     }
 
     /// Returns the warnings of all runs. [`super::traps`] has those about custom policies.
@@ -152,7 +165,9 @@ impl Check<'_> {
             let cure = self
                 .cure(&warnings[0], configurations)
                 .map_or(String::new(), |cure| format!("; {cure}"));
-            Caution::warning(format!("{scope}{}{cure}", Warning::merged(warnings, Spelling::Study)))
+            let is_slight = |warning: &Warning| matches!(warning, Warning::OfferedLoadMissed { load, wanted } if (load / wanted - 1.0).abs() < LOAD_ERROR_MAX);
+            let new = if warnings.iter().all(is_slight) { Caution::note } else { Caution::warning };
+            new(format!("{scope}{}{cure}", Warning::merged(warnings, Spelling::Study)))
         };
         let mut cautions: Vec<Caution> = matters.iter().take(LINES_MAX).map(caution).collect();
         if matters.len() > LINES_MAX {
@@ -200,9 +215,9 @@ impl Check<'_> {
     }
 
     fn cure_of_tail(&self, configurations: &BTreeSet<usize>) -> String {
-        let periods: Vec<Periods> =
-            configurations.iter().filter_map(|&own| self.periods(own)).collect();
-        if periods.iter().any(|periods| periods.arrivals_s == 0.0) {
+        let extents: Vec<Extent> =
+            configurations.iter().filter_map(|&own| self.extent(own)).collect();
+        if extents.iter().any(|extent| extent.arrivals_s == 0.0) {
             return "nothing arrives after the warm-up, so compare waits or `makespan_s` instead of averages".to_owned();
         }
         let option = if self.results.study.study.version.is_first() {
@@ -210,7 +225,7 @@ impl Check<'_> {
         } else {
             "`average-until: arrivals`"
         };
-        let end_s = periods.iter().map(|periods| periods.arrivals_end_s).reduce(f64::max);
+        let end_s = extents.iter().map(|extent| extent.arrivals_end_s).reduce(f64::max);
         let until = end_s.map_or(String::new(), |end_s| {
             let (unit_s, unit) = if end_s >= 36_000.0 { (3600.0, "h") } else { (1.0, "s") };
             format!(", or stop the replay there with `until: {}{unit}`", (end_s / unit_s).ceil())
@@ -233,7 +248,8 @@ impl Check<'_> {
                 Caution::note(format!(
                     "no task was preempted, but the runs also differ in {difference}"
                 ))
-            } else if confounder.is_accepted {
+            } else if confounder.is_accepted || !Known::of(study.study.run).has(&confounder.option)
+            {
                 Caution::note(format!("the runs also differ in {difference}"))
             } else {
                 Caution::warning(format!(
@@ -243,6 +259,62 @@ impl Check<'_> {
             });
         }
         cautions
+    }
+
+    /// Finds runs of one workload at one offered load that have got different machines or arrivals to reach that load.
+    fn resized(&self) -> Option<Caution> {
+        const ASKED: [&str; 6] = ["offered-load", "trace", "from", "for", "until", "load"];
+        let study = self.results.study;
+        let mut groups: BTreeMap<Vec<&String>, Vec<(usize, Extent)>> = BTreeMap::new();
+        for &configuration in &self.finished {
+            let arguments = &study.requests[configuration].arguments;
+            if arguments.iter().any(|argument| option_of(argument) == "offered-load") {
+                let asked =
+                    arguments.iter().filter(|argument| ASKED.contains(&option_of(argument)));
+                groups
+                    .entry(asked.collect())
+                    .or_default()
+                    .extend(self.extent(configuration).map(|own| (configuration, own)));
+            }
+        }
+
+        let differing = |describe: fn(&Extent) -> String| {
+            groups.values().find_map(|group| {
+                let values = distinct(group.iter().map(|(_, extent)| describe(extent)));
+                let named = values.iter().map(|value| {
+                    let having = group.iter().filter(|(_, extent)| describe(extent) == *value);
+                    format!(
+                        "{value} for {}",
+                        study.design.describe(&having.map(|(own, _)| *own).collect())
+                    )
+                });
+                (values.len() > 1).then(|| listed(named.collect()))
+            })
+        };
+        let difference = differing(|extent| {
+            format!("arrivals until {}", amount(extent.arrivals_end_s, Unit::Seconds))
+        })
+        .or_else(|| differing(|extent| counted(extent.machine_count, "machine")))?;
+        Some(Caution::warning(format!(
+            "`offered-load` adjusts each run by itself, so the runs also differ, with {difference}; to give all runs the \
+             same jobs and machines, leave that option out"
+        )))
+    }
+
+    /// Finds a warm-up that leaves little of the trace.
+    fn mostly_warm_up(&self) -> Option<Caution> {
+        let is_short = |extent: Extent| {
+            extent.arrivals_s > 0.0
+                && extent.warm_up_s > WARM_UP_SHARE_MAX * (extent.warm_up_s + extent.arrivals_s)
+        };
+        let short = self.those(|configuration| self.extent(configuration).is_some_and(is_short))?;
+        let Extent { warm_up_s, arrivals_s, .. } = self.extent(*short.first()?)?;
+        Some(Caution::warning(format!(
+            "{}the warm-up takes {}, and only the arrivals of the last {} count; shorten `warm-up`, or use more of the trace",
+            self.scope(&short),
+            amount(warm_up_s, Unit::Seconds),
+            amount(arrivals_s, Unit::Seconds)
+        )))
     }
 
     /// Finds runs in which nothing has to wait. That is a mistake only if the study is about waiting.
@@ -269,15 +341,17 @@ impl Check<'_> {
                 .records(configuration)
                 .flat_map(|record| record.header().warnings())
                 .any(|warning| matches!(warning, Warning::Overload { .. }));
-            let arrivals_s = self.periods(configuration).map_or(0.0, |periods| periods.arrivals_s);
+            let arrivals_s = self
+                .extent(configuration)
+                .map_or(0.0, |extent| extent.warm_up_s + extent.arrivals_s);
             let limit_s = (WAIT_SHARE_MAX * arrivals_s).max(QUEUED_S_MIN);
             !has_warned
                 && arrivals_s > 0.0
                 && self.mean(configuration, "wait_s.mean") > Some(limit_s)
         })?;
         Some(Caution::warning(format!(
-            "{}the mean wait is more than a tenth of the time in which jobs arrive, so the queue is overloaded and the waits \
-             depend on the length of the trace; lower `offered-load`, add machines, or use a longer trace",
+            "{}the mean wait is more than a tenth of the time in which jobs arrive, so the waits may depend on the \
+             length of the trace; if the queue is overloaded, lower `offered-load` or add machines",
             self.scope(&overloaded)
         )))
     }
@@ -291,26 +365,23 @@ impl Check<'_> {
             )
         };
         let cold = self.those(|configuration| {
-            self.periods(configuration).is_some_and(|periods| {
+            self.extent(configuration).is_some_and(|extent| {
                 let matters = run_time_s(configuration)
-                    .is_none_or(|run_s| run_s > START_SHARE_MAX * periods.arrivals_s);
-                periods.warm_up_s == 0.0
-                    && !periods.begins_warm
-                    && periods.arrivals_s > 0.0
-                    && matters
+                    .is_none_or(|run_s| run_s > START_SHARE_MAX * extent.arrivals_s);
+                extent.warm_up_s == 0.0 && !extent.begins_warm && extent.arrivals_s > 0.0 && matters
             })
         })?;
         let first = *cold.first()?;
-        let periods = self.periods(first)?;
-        let arrivals = amount(periods.arrivals_s, Unit::Seconds);
+        let extent = self.extent(first)?;
+        let arrivals = amount(extent.arrivals_s, Unit::Seconds);
         let scope = self.scope(&cold);
 
         let is_average = |name: &String| {
             METRICS.iter().any(|metric| metric.key == key_of(name) && metric.is_average_over_time())
         };
-        let is_burst = run_time_s(first).is_some_and(|run_s| run_s > periods.arrivals_s);
+        let is_burst = run_time_s(first).is_some_and(|run_s| run_s > extent.arrivals_s);
         Some(Caution::warning(
-            if is_burst && periods.ends_averages && self.shown.iter().any(is_average) {
+            if is_burst && extent.ends_averages && self.shown.iter().any(is_average) {
                 format!(
                     "{scope}there is no warm-up, and the averages over time cover only the {arrivals} in which jobs arrive, which \
                  is less than the mean job runs; use a longer trace, or add `average-until: end`"
@@ -362,16 +433,29 @@ impl Check<'_> {
         })
     }
 
+    /// Whether two seeds of a configuration read different files with the same content.
+    fn repeats_workload(&self, configuration: usize) -> bool {
+        let study = self.results.study;
+        let (mut names, mut contents) = (BTreeSet::new(), BTreeSet::new());
+        for &seed in study.design.seeds.iter().filter(|_| study.seeded.is_some()) {
+            let trace = &study.request(configuration, seed).trace;
+            let files = self.inputs.iter().filter(|input| trace.contains(&input.path));
+            names.insert(Vec::from_iter(files.clone().map(|input| &input.path)));
+            contents.insert(Vec::from_iter(files.map(|input| &input.sha256)));
+        }
+        contents.len() < names.len()
+    }
+
     /// Finds seeds that are too few, or that vary too little.
     fn seeds(&self) -> Option<Caution> {
         let study = self.results.study;
         let seed_count = study.design.seeds.len();
         let other_jobs = match study.study.run {
             Run::Replay => {
-                "use `${seed}` in the name of a generated trace, or add `resample: true`"
+                "use `${seed}` in the name of a generated trace, or add `resample: true` with `seeds: 40`"
             }
             Run::Pack | Run::Compact => {
-                "use `${seed}` in the name of a `part:` trace, or add `resample: true`"
+                "use `${seed}` in the name of a `part:` trace, or add `resample: true` with `seeds: 40`"
             }
         };
         let has_fixed_jobs =
@@ -384,6 +468,11 @@ impl Check<'_> {
 
         if self.finished.is_empty() {
             None
+        } else if let Some(repeating) = self.those(|own| self.repeats_workload(own)) {
+            Some(Caution::warning(format!(
+                "{}several seeds have the same workload, so the intervals are too narrow; make sure that each seed draws its own jobs",
+                self.scope(&repeating)
+            )))
         } else if seed_count == 1 {
             let more = if has_fixed_jobs {
                 format!(", and vary the jobs: {other_jobs}")
@@ -393,12 +482,14 @@ impl Check<'_> {
             Some(Caution::warning(format!(
                 "one seed gives no confidence interval, so any difference may be chance; set `seeds: 5` or more{more}"
             )))
-        } else if has_fixed_jobs
-            && !self.numbers.is_empty()
-            && self.finished.iter().all(is_constant)
-        {
+        } else if !self.numbers.is_empty() && self.finished.iter().all(is_constant) {
+            let cure = if has_fixed_jobs {
+                format!("to vary the jobs, {other_jobs}")
+            } else {
+                "check that the metrics depend on the jobs".to_owned()
+            };
             Some(Caution::warning(format!(
-                "all seeds give the same results, so the intervals have no width and show no certainty; to vary the jobs, {other_jobs}"
+                "all seeds give the same results, so the intervals have no width and show no certainty; {cure}"
             )))
         } else {
             let few = (seed_count < SEED_COUNT_MIN).then(|| {
@@ -437,7 +528,7 @@ impl Check<'_> {
                     && !self
                         .results
                         .sample(configuration, metric, Some(Compare::Difference))
-                        .is_significant()
+                        .excludes_zero()
                 {
                     let side = if tally.lower_count > 0 { "lower" } else { "higher" };
                     let name = study.design.describe(&BTreeSet::from([configuration]));
@@ -465,10 +556,16 @@ impl Check<'_> {
     }
 
     fn many(&self) -> Option<Caution> {
-        let difference_count = self.compared().count() * self.numbers.len();
-        (difference_count >= MANY_DIFFERENCES && self.results.study.design.seeds.len() > 1).then(|| {
+        let study = self.results.study;
+        let of_tables =
+            table::all(study).ok()?.iter().map(table::Layout::difference_count).sum::<usize>();
+        let of_figures =
+            figure::all(study).ok()?.iter().map(figure::Layout::difference_count).sum();
+        // A figure often repeats the differences of a table.
+        let difference_count = of_tables.max(of_figures);
+        (difference_count >= MANY_DIFFERENCES && study.design.seeds.len() > 1).then(|| {
             Caution::note(format!(
-                "the study has {} differences, and chance alone makes one in 20 significant; choose the metric that decides \
+                "the study shows {} differences, and chance alone makes one in 20 significant; choose the metric that decides \
                  beforehand, or confirm a finding with other seeds",
                 count(difference_count)
             ))

@@ -254,6 +254,12 @@ impl Layout {
         })
     }
 
+    /// Returns the number of differences from a baseline that the figure shows.
+    pub(super) fn difference_count(&self) -> usize {
+        let series = self.panels.iter().flat_map(|part| &part.series);
+        self.summary.compare.map_or(0, |_| series.map(|group| group.configurations.len()).sum())
+    }
+
     /// Returns what has a panel for each of its levels: a factor, or `metric`.
     pub(super) fn panels_by(&self) -> Option<&str> {
         match &self.figure.panels {

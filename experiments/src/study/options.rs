@@ -54,6 +54,10 @@ impl Known {
         })
     }
 
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.find(name).is_some()
+    }
+
     /// Returns the value that an option has with these arguments; `None` if it has none.
     pub(super) fn value(&self, name: &str, arguments: &[String]) -> Option<String> {
         let (long, arg) = self.find(name)?;

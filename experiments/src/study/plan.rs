@@ -14,7 +14,7 @@ use super::code::{Code, check_parameters, parameter_name, parameters_of};
 use super::confounders::{self, Confounder};
 use super::design::{Design, Setting, design};
 use super::file::{Compare, Mistake, Notes, Run, Source, Study, mistake};
-use super::inputs::Input;
+use super::inputs::{FRAMES, Input};
 use super::lab::{Lab, Refusal, Request, Variation};
 use super::options::Known;
 use super::runner::{Job, Origin, What};
@@ -357,7 +357,14 @@ impl Planned {
                     if settings.iter().any(Setting::uses_seed) {
                         name = format!("{name} seed={seed}").trim_start().to_owned();
                     }
-                    blame(refusal, settings, &name)
+                    let mut mistake = blame(refusal, settings, &name);
+                    let is_of_function = |setting: &Setting| {
+                        setting.field == mistake.field && setting.uses_seed() && setting.value.to_string().contains(FRAMES)
+                    };
+                    if settings.iter().any(is_of_function) && seed != self.design.seeds[0] {
+                        mistake.problem += "; a Python function makes the table of each seed, so only the study's script can add seeds";
+                    }
+                    mistake
                 })?;
             requests.push(Request { defaults, ..request });
         }

@@ -224,16 +224,15 @@ impl Files {
         let copies = inputs::copies_in(folder, &plan.inputs);
         traces::internal::with_inputs(&copies, &mut Default::default(), || match &plan.benchmark {
             Some(benchmark) => benchmark::add_files(&mut files, benchmark, &plan.studies, records),
-            None => plan
-                .studies
-                .iter()
-                .for_each(|study| files.add(&study.with_measured_metrics(records), records)),
+            None => plan.studies.iter().for_each(|study| {
+                files.add(&study.with_measured_metrics(records), records, &plan.inputs)
+            }),
         });
         files.outputs.extend(plan.code.iter().flat_map(Code::outputs));
         files
     }
 
-    fn add(&mut self, study: &Planned, records: &Records) {
+    fn add(&mut self, study: &Planned, records: &Records, inputs: &[Input]) {
         let (results, prefix, design) =
             (Results::new(study, records), &study.prefix, &study.design);
         let fixed = |name: &str, bytes| Output::fixed(format!("{prefix}{name}"), bytes);
@@ -247,7 +246,7 @@ impl Files {
             fixed("summary.csv", summary),
             fixed("differences.csv", differences),
         ]);
-        let cautions = cautions::of(&results);
+        let cautions = cautions::of(&results, inputs);
         let of_study = prefix.strip_suffix('/').map_or(String::new(), |name| format!("{name}: "));
         self.text.extend(cautions.iter().map(|caution| caution.line(&of_study)));
         if !self.text.is_empty() && !self.text.ends_with("\n\n") {
@@ -291,11 +290,14 @@ impl Files {
                 (&layout.configurations, layout.figure.caption.as_ref());
             let caption = caption.map(|it| caption::filled(it, study, configurations));
             self.text.extend(caption::warning(&name, caption.as_ref()));
-            let place = study.study.notes.unwrap_or(Notes::Caption);
-            let (below, caption_file) = placed(place, &name, caption.as_ref(), &note);
+            // With `notes: caption`, users put the file after words of their own.
+            let is_for_paper = caption.is_some() || study.study.notes.is_none();
             let caption = caption.unwrap_or_else(|| {
                 format!("{}.{}", shown.title, caption::common_options(study, configurations))
             });
+            let place = study.study.notes.unwrap_or(Notes::Caption);
+            let (below, caption_file) =
+                placed(place, &name, is_for_paper.then_some(&caption), &note);
             let mut files = vec![shown.svg_file(&name), data.csv_file(&name)];
             files.extend(shown.pdf_files(&name, &below).into_iter().chain(caption_file));
             let shown = ShownFigure::of_files(&files);

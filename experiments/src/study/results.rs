@@ -88,7 +88,7 @@ impl Sample {
     }
 
     /// Whether the confidence interval excludes 0.
-    pub(super) fn is_significant(&self) -> bool {
+    pub(super) fn excludes_zero(&self) -> bool {
         self.error(Error::Ci).is_some_and(|[low, high]| low > 0.0 || high < 0.0)
     }
 
@@ -281,6 +281,16 @@ impl<'a> Results<'a> {
         }
     }
 
+    /// Whether the interval of some differences excludes 0. As in a benchmark, a side whose values are only lower bounds
+    /// cannot be the significantly lower one.
+    fn is_significant(&self, configuration: usize, metric: usize, differences: &Sample) -> bool {
+        let is_lower = differences.statistic(Statistic::Mean) < Some(0.0);
+        let lower =
+            if is_lower { Some(configuration) } else { self.study.design.baseline(configuration) };
+        differences.excludes_zero()
+            && lower.is_some_and(|lower| !self.sample_at(lower, metric, None).is_censored)
+    }
+
     /// Returns the metrics of the CSV files.
     fn listed(&self) -> Vec<usize> {
         (0..self.metrics.len()).filter(|&at| self.study.lists(self.metrics[at])).collect()
@@ -337,7 +347,10 @@ impl<'a> Results<'a> {
                     let Tally { ratio, lower_count, higher_count, .. } =
                         self.tally_at(configuration, metric);
                     let ratio = ratio.map(significant).unwrap_or_default();
-                    format!(",{ratio},{lower_count},{higher_count},{}", sample.is_significant())
+                    format!(
+                        ",{ratio},{lower_count},{higher_count},{}",
+                        self.is_significant(configuration, metric, &sample)
+                    )
                 });
                 let tally = tally.unwrap_or_default();
                 let (metric, count, is_censored) =

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use fauxmaster::internal::{Coverage, Periods};
+use fauxmaster::internal::{Coverage, Extent};
 use fauxmaster::measure::Measured;
 use serde::{Deserialize, Serialize};
 use warnings::Warning;
@@ -43,7 +43,7 @@ pub(super) struct Header {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coverage: Option<Coverage>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub periods: Option<Periods>,
+    pub extent: Option<Extent>,
     #[serde(default, skip_serializing_if = "Reads::is_empty")]
     pub reads: Reads,
 }
@@ -83,7 +83,7 @@ impl Record {
             decisions,
             decision_s,
             coverage,
-            periods,
+            extent,
             ..
         } = lab.reading(|| lab.run(request, seed, recorded, &reads))?;
         let reads = reads.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -100,7 +100,7 @@ impl Record {
             warning_codes,
             decision_s,
             coverage,
-            periods,
+            extent,
             reads,
         })?;
         let names: Vec<&str> = numbers.iter().map(|it| it.name.as_str()).collect();

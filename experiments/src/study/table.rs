@@ -77,6 +77,11 @@ impl Layout {
         })
     }
 
+    /// Returns the number of differences from a baseline that the table shows.
+    pub(super) fn difference_count(&self) -> usize {
+        self.summary.compare.map_or(0, |_| self.configurations.len() * self.metrics.len())
+    }
+
     /// Says what the table shows, if the study does not.
     pub(super) fn subject(&self, study: &Planned, labels: &Labels<'_>) -> String {
         match self.summary.compare {
@@ -131,7 +136,7 @@ impl Layout {
             text = format!("{}. {text}", labels.measured(metric, self.summary.compare));
         }
         if has_tally {
-            text += " Ratio: of the two means. Lower, Higher: the number of seeds with a lower or higher value than the baseline.";
+            text += " The ratio is that of the means. Lower and Higher count the seeds below and above the baseline.";
         }
         let names = table.rows.iter().flat_map(|row| &row[..table.name_count]);
         let texts: Vec<&String> = names.chain(&table.columns).collect();
@@ -252,6 +257,14 @@ impl Layout {
                 decimal(value, decimals)
             }
         };
+        // An end that is rounded to 0 keeps its sign, which tells whether the interval includes 0.
+        let end = |value: f64| match shown(value) {
+            text if self.summary.compare.is_none() || sample.version.is_first() => text,
+            text if value != 0.0 && text == shown(0.0) => {
+                format!("{}{text}", if value < 0.0 { '−' } else { '+' })
+            }
+            text => text,
+        };
         let bound =
             if sample.is_censored && self.summary.compare.is_none() { "≥\u{a0}" } else { "" };
         let beside = match error {
@@ -262,7 +275,7 @@ impl Layout {
             {
                 format!("\u{a0}±\u{a0}{}", decimal(high - value, decimals))
             }
-            Some([low, high]) => format!(" ({} to {})", shown(low), shown(high)),
+            Some([low, high]) => format!(" ({} to {})", end(low), end(high)),
             None => String::new(),
         };
         let seeds = match sample.absent_count {
@@ -277,6 +290,8 @@ impl Layout {
 fn shown_ratio(ratio: f64) -> String {
     let decimals = if ratio >= 100.0 {
         0
+    } else if ratio >= 10.0 {
+        1
     } else if ratio != 0.0 && ratio < 0.1 || ratio != 1.0 && (ratio - 1.0).abs() < 0.1 {
         3
     } else {

@@ -327,7 +327,7 @@ fn a_gpu_report_is_whole_the_same_on_any_number_of_threads_and_verified() {
     }
 
     let text = succeeds(&experiments(folder, &["verify", "one"]));
-    assert!(text.contains("15 files, all the same"), "{text}");
+    assert!(text.contains("18 files, all the same"), "{text}");
     fs::write(folder.join("one/results.csv"), "").unwrap();
     assert_eq!(experiments(folder, &["verify", "one"]).status.code(), Some(1));
     // A comparison shows a GPU report only if its files are unchanged.

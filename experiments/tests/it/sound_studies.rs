@@ -37,6 +37,7 @@ fn number(row: &Row, column: &str) -> f64 {
 fn assert_cautions(site: &Site, words: &str) {
     let said = site.run("run study.yaml --out out");
     let page = site.read("out/index.html").replace("&#x27;", "'").replace("&#x2f;", "/");
+    let page = page.replace("<code>", "`").replace("</code>", "`");
     for (text, first_result) in
         [(&said, said.find('┌')), (&page, page.find("<figure").or(page.find("<table")))]
     {
@@ -111,6 +112,29 @@ fn any_default_that_follows_from_a_varied_option_is_named() {
 }
 
 #[test]
+fn an_offered_load_that_changes_the_machines_or_the_arrivals_is_named() {
+    let of_cell = "run: replay\noptions: { trace: 'part:20:google-2011-4h', until: 2h, start: empty, offered-load: 0.9 }\nvary: { accounting: [limits, reclaimed] }\nseeds: 1";
+    assert_cautions(&Site::new(of_cell), "machines for limits and ");
+    let of_log = "run: replay\noptions: { trace: jobs.csv, offered-load: 0.7 }\nvary: { cluster: ['4:cpu=1', '8:cpu=1'] }\nseeds: 1";
+    assert_cautions(&site(LONG_TAIL, of_log), "so the runs also differ, with arrivals until ");
+}
+
+#[test]
+fn a_lower_bound_is_never_significantly_lower() {
+    let study = format!(
+        "version: 2\n{}vary: {{ until: [1500s, 500s] }}\nmetrics: [wait_s.max]",
+        ON_ONE_MACHINE
+    );
+    let site = site(LONG_TAIL, &study);
+    site.run("run study.yaml --out out");
+    let row = site.rows("out/differences.csv").remove(0);
+    assert_eq!(
+        ["high", "censored", "significant"].map(|column| &*row[column]),
+        ["-550", "true", "false"]
+    );
+}
+
+#[test]
 fn the_usual_mistakes_of_a_design_are_pointed_out() {
     let log = "version: 2\nrun: replay\nvary: { queue: [fcfs, easy] }\n";
     for (fields, words) in [
@@ -125,6 +149,10 @@ fn the_usual_mistakes_of_a_design_are_pointed_out() {
         ),
         ("options: { trace: 'swf:log.swf', warm-up: 0s }", "there is no warm-up"),
         (
+            "options: { trace: 'swf:log.swf', warm-up: 18m }",
+            "shorten `warm-up`, or use more of the trace",
+        ),
+        (
             "options: { trace: 'swf:log.swf', warm-up: 1m, offered-load: 0.05 }",
             "no job ever queued",
         ),
@@ -134,7 +162,7 @@ fn the_usual_mistakes_of_a_design_are_pointed_out() {
         ),
         (
             "options: { trace: 'swf:log.swf', warm-up: 1m, offered-load: 3, drain: true }",
-            "the queue is overloaded",
+            "if the queue is overloaded",
         ),
     ] {
         assert_cautions(&Site::new(&format!("{log}{fields}")), words);
@@ -343,7 +371,7 @@ fn a_policy_looks_the_same_in_every_figure_and_the_caption_is_no_part_of_the_pdf
         key_before(&one.read("out/lines.svg"), "borg-hybrid")
     );
 
-    assert!(one.read("out/lines.caption.tex").starts_with("Mean of 2 seeds."));
+    assert!(one.read("out/lines.caption.tex").starts_with("Pending tasks. Options: "));
     assert!(!two.path("out/lines.caption.tex").exists());
     if experiments::chart::HAS_PDF {
         let plain = study("shape-fit-2, nomad-spread", "");

@@ -30,7 +30,7 @@ use traces::Trace;
 use xxhash_rust::xxh3::Xxh3;
 
 pub use self::names::{Form, Quantity, main_metrics, quantity};
-use self::values::Periods;
+use self::values::Extent;
 pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
 use crate::kube::real::{self, RealScheduler};
@@ -491,14 +491,15 @@ fn measure_replay(
     watch.reported(report);
     let coverage = work.has_standing_costs(options).then(|| Coverage::of(report));
     let arrivals_end_s = work.arrivals_end_us() as f64 / 1e6;
-    let periods = Periods {
+    let extent = Extent {
         warm_up_s: report.warm_up_s,
         arrivals_s: (arrivals_end_s - report.begin_s - report.warm_up_s).max(0.0),
         arrivals_end_s,
         ends_averages: work.scenario.averages_end_us.is_some(),
         begins_warm: work.scenario.is_recorded || work.recording.cell.kube.is_some(),
+        machine_count: machine_count(&work.recording),
     };
-    Measured { coverage, periods: Some(periods), ..values::of_replay(report) }
+    Measured { coverage, extent: Some(extent), ..values::of_replay(report) }
 }
 
 /// Returns a hash of a program's file, which tells builds apart. It is XXH3 with 128 bits, because SHA-256 would

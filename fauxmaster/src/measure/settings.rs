@@ -13,7 +13,7 @@ use scheduler::{Policy, QueueOrder};
 use serde_json::Value;
 
 use super::{Input, Read, Setup, Shape};
-use crate::args::{PolicyArgs, QueueName};
+use crate::args::{PolicyArgs, QueueName, StartName};
 use crate::kube::real;
 use crate::ordered::LARGEST_FIRST;
 use crate::run::Run;
@@ -66,6 +66,12 @@ pub fn settings_of(
         }
     };
     settings.extend(of_policy(&policy, input));
+    let may_preempt = match &setup.shape {
+        Shape::Replay(_) => true,
+        Shape::Pack(shape) => shape.start != StartName::Empty,
+        Shape::Compact(..) => false,
+    };
+    settings.retain(|option, _| may_preempt || option != "preemption");
     Ok(Some(settings))
 }
 

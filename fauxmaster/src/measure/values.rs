@@ -33,14 +33,14 @@ pub struct Measured {
     /// The time and the work of a replay in which idle machines cost money or energy. This is unstable.
     #[doc(hidden)]
     pub coverage: Option<Coverage>,
-    /// The periods of a replay. This is unstable.
+    /// What the metrics of a replay cover. This is unstable.
     #[doc(hidden)]
-    pub periods: Option<Periods>,
+    pub extent: Option<Extent>,
 }
 
-/// The times that decide what the metrics of a replay cover.
+/// The times and the machines that the metrics of a replay cover.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Periods {
+pub struct Extent {
     /// The length of the warm-up.
     pub warm_up_s: f64,
     /// The time from the end of the warm-up to the end of the arrivals.
@@ -51,6 +51,8 @@ pub struct Periods {
     pub ends_averages: bool,
     /// Whether the replay begins in a recorded state that needs no warm-up.
     pub begins_warm: bool,
+    /// The size of the cell. Like the time of the arrivals, it may follow from `--offered-load`.
+    pub machine_count: usize,
 }
 
 impl Measured {
