@@ -1,5 +1,6 @@
 # Run this study in the folder that contains `bitbrains-small` from OpenDC's test resources: a month of 50 virtual machines with 194 cores.
 #   experiments run overcommit.yaml --out out/overcommit
+version: 2
 title: What overcommitment costs in run time
 run: replay
 options:
@@ -9,6 +10,7 @@ options:
   accounting: right-sized
   usage-ratio: cpu=0.25,ram=1 # up to four virtual cores on a real one
   cpu-contention: true
+  average-until: end # the virtual machines keep running long after the last one arrives
 vary:
   machines: [2, 3, 4, 6]
   policy: [best-fit, borg-hybrid, kube-default, random-fit]

@@ -31,6 +31,7 @@ def amounts(of):
 
 
 STUDY = {
+    "version": 2,
     "options": {"trace": "swf:examples/table/jobs.swf", "drain": True, "warm-up": "0s"},
     "vary": {"system": {"fcfs": {"policy": "borg-hybrid", "queue": "fcfs"}, "Drf": {"policy": Drf}}},
     "metrics": ["wait_s.mean", "fairness"],
@@ -39,4 +40,4 @@ STUDY = {
 
 if __name__ == "__main__":
     STUDY["options"].update(it.split("=", 1) for it in sys.argv[1:])
-    print(fm.study(STUDY, run="replay", seeds=10, out="out/drf").summary())
+    print(fm.study(STUDY, run="replay", seeds=40, out="out/drf").summary())

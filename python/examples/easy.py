@@ -15,6 +15,7 @@ class Easy(fm.Policy):
 
 
 STUDY = {
+    "version": 2,
     "options": {"trace": "swf:examples/table/jobs.swf", "drain": True, "warm-up": "0s"},
     "vary": {"system": {"fcfs": {"policy": "borg-hybrid", "queue": "fcfs"}, "Easy": {"policy": Easy}}},
     "metrics": ["wait_s.mean", "bounded_slowdown.mean"],
@@ -23,4 +24,4 @@ STUDY = {
 
 if __name__ == "__main__":
     STUDY["options"].update(it.split("=", 1) for it in sys.argv[1:])
-    print(fm.study(STUDY, run="replay", seeds=10, out="out/easy").summary())
+    print(fm.study(STUDY, run="replay", seeds=40, out="out/easy").summary())

@@ -39,6 +39,7 @@ class OldestFirst(Elastic):
 
 
 STUDY = {
+    "version": 2,
     "options": {
         "trace": "examples/speeds/jobs.csv",
         "speeds": "examples/speeds/speeds.csv",
@@ -52,4 +53,4 @@ STUDY = {
 
 if __name__ == "__main__":
     STUDY["options"].update(it.split("=", 1) for it in sys.argv[1:])
-    print(fm.study(STUDY, run="replay", seeds=10, out="out/elastic").summary())
+    print(fm.study(STUDY, run="replay", seeds=40, out="out/elastic").summary())

@@ -33,6 +33,7 @@ class Aware(Blind):
 
 
 STUDY = {
+    "version": 2,
     "options": {
         "trace": "examples/speeds/jobs.csv",
         "speeds": "examples/speeds/speeds.csv",
@@ -47,4 +48,4 @@ STUDY = {
 
 if __name__ == "__main__":
     STUDY["options"].update(it.split("=", 1) for it in sys.argv[1:])
-    print(fm.study(STUDY, run="replay", seeds=10, out="out/gpu-types").summary())
+    print(fm.study(STUDY, run="replay", seeds=40, out="out/gpu-types").summary())

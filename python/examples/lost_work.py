@@ -13,6 +13,7 @@ class LeastLostWork(fm.Policy):
 
 
 STUDY = {
+    "version": 2,
     "options": {
         "trace": "part:200:google-2011-4h",
         "start": "empty",

@@ -28,6 +28,7 @@ class NSigma(fm.Policy):
 
 
 STUDY = {
+    "version": 2,
     "options": {
         "cluster": "2:cpu=32,ram=1Ti",
         "columns": "ram=mem_capacity:KiB",
@@ -41,4 +42,4 @@ STUDY = {
 
 if __name__ == "__main__":
     STUDY["options"].update(it.split("=", 1) for it in sys.argv[1:])
-    print(fm.study(STUDY, run="replay", seeds=10, out="out/overcommit").summary())
+    print(fm.study(STUDY, run="replay", seeds=40, out="out/overcommit").summary())
