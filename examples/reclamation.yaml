@@ -1,3 +1,4 @@
+version: 2
 title: What overcommitment saves, and what it costs
 about: >
   The fewest machines for three hours of one part of Google's cell. Each system has its own queue order.
@@ -8,6 +9,7 @@ options:
   until: 3h
   warm-up: 30m
   start: empty
+  queue: policy
   spread-services: true
   racks: 10
   usage: model

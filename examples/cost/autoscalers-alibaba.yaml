@@ -1,6 +1,7 @@
 # The study of autoscalers.yaml on short batch tasks. Run it from the repository's root, with server_event.csv and
 # batch_task.csv of Alibaba's cluster trace of 2017 in the folder `alibaba-2017`:
 #   experiments run examples/cost/autoscalers-alibaba.yaml --out out/autoscalers-alibaba
+version: 2
 title: What placement costs under a cluster autoscaler, on Alibaba's batch tasks
 run: replay
 options:
@@ -18,7 +19,7 @@ vary:
     shape-fit: { policy: shape-fit }
     shape-fit-2: { policy: shape-fit-2 }
     random: { policy: random-fit }
-seeds: 10
+seeds: 40
 resample: true
 metrics: [cost, cost_lower_bound, tasks_disrupted, preemptions, task_hours_waited]
 baseline: { score: LeastAllocated }

@@ -1,6 +1,7 @@
 # Run it from the repository's root:
 #   experiments run examples/cost/autoscalers.yaml --out out/autoscalers
 # The catalogue has AWS's on-demand prices in dollars, as Eva (EuroSys '25) lists them, and a boot delay within its range.
+version: 2
 title: What placement costs under a cluster autoscaler
 run: replay
 options:
@@ -8,6 +9,7 @@ options:
   catalogue: examples/cost/catalogue.csv
   start: empty
   accounting: limits
+  preemption: kubernetes # one rule for all scores
   checkpoint-interval: 10m # an eviction loses the work since the last one
 vary:
   autoscaler: [cluster-autoscaler-style, karpenter-style]
@@ -18,7 +20,7 @@ vary:
     shape-fit: { policy: shape-fit }
     shape-fit-2: { policy: shape-fit-2 }
     random: { policy: random-fit }
-seeds: 10
+seeds: 40
 resample: true
 metrics: [cost, cost_lower_bound, tasks_disrupted, preemptions, task_hours_waited]
 baseline: { score: LeastAllocated }

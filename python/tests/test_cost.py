@@ -152,7 +152,7 @@ def test_a_score_sees_power_and_admit_sees_carbon(tmp_path):
 def test_in_the_study_spreading_costs_most_without_consolidation(example, tmp_path):
     text = Path("examples/cost/autoscalers.yaml").read_text()
     (tmp_path / "study.yaml").write_text(
-        text.replace("seeds: 10", "seeds: 1").replace(", karpenter-style", "")
+        text.replace("seeds: 40", "seeds: 1").replace(", karpenter-style", "")
     )
     study = fm.study(tmp_path / "study.yaml", out=tmp_path / "out")
     rows = [it for it in study.results.to_pylist() if it["metric"] == "cost"]
