@@ -1,9 +1,10 @@
+version: 2
 title: What each part of shape-fit-2 contributes
 about: >
   The policy without one of its four parts at a time. Four workloads measure the fewest machines.
   The fifth overcommits services in a cell of fixed size, and measures the harm and the empty machines.
 run: replay
-options: { start: empty, queue: fifo, racks: 10 }
+options: { start: empty, racks: 10 }
 vary:
   workload:
     google: { trace: "part:150:google-2011-4h", until: 2h, warm-up: 10m, accounting: limits, fewest-machines: 0.2% }

@@ -1,9 +1,10 @@
+version: 2
 title: What each part of least-loss contributes
 about: >
   The policy without one of its parts at a time. Two full cells measure lost work and delay, with evicted tasks that restart.
   The third workload overcommits bursty services, and measures the harm.
 run: replay
-options: { start: empty, queue: fifo, racks: 10, spread-services: true, after-eviction: restart }
+options: { start: empty, racks: 10, spread-services: true, after-eviction: restart }
 vary:
   workload:
     google: { trace: "part:200:google-2011-4h", until: 4h, warm-up: 10m, accounting: limits, offered-load: 1 }
