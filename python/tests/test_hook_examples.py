@@ -30,7 +30,7 @@ SMALL = {"trace": "part:100:google-2011-4h"}
     [
         ("drf", {}, "wait_s.mean", -1),
         ("easy", {}, "wait_s.mean", -1),
-        ("lifetime", SMALL, "empty_machines", 1),
+        ("lifetime", SMALL | {"queue": "round-robin"}, "empty_machines", 1),
         ("lost_work", SMALL, "lost_work_core_hours", -1),
         ("defragment", SMALL, "empty_machines", 1),
     ],

@@ -97,7 +97,9 @@ def test_a_colleague_adds_a_seed_and_a_policy_to_a_folder_with_code(tmp_path, mo
     Path("added.py").write_text(ADDED)
     file.write_text(file.read_text().replace('"best-fit"', '"best-fit", "added.py:tightest"'))
     program = Path(sys.executable).with_name("experiments")
-    said = subprocess.run([program, "run", file, "--out", "artifact"], check=True, capture_output=True, text=True)
+    said = subprocess.run(
+        [program, "run", file, "--out", "artifact"], check=True, capture_output=True, text=True
+    )
     assert "6 runs, 2 of them done before" in said.stdout
     Path("added.py").unlink()
     assert fm.verify("artifact")

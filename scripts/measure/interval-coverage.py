@@ -1,4 +1,4 @@
-"""Measure how often the confidence interval of a study contains the true difference. It needs the Python package.
+"""Measure how often the confidence interval of a study contains the true difference.
 
 Usage: python scripts/measure/interval-coverage.py FOLDER [STUDY_COUNT]
 
@@ -73,7 +73,12 @@ def differences(
         study = fm.study(
             version=version,
             run="replay",
-            options={"cluster": "1:cpu=1", "pass-every": "0s", "sample-every": "1000h", "average-until": "end"},
+            options={
+                "cluster": "1:cpu=1",
+                "pass-every": "0s",
+                "sample-every": "1000h",
+                "average-until": "end",
+            },
             vary={"level": levels},
             seeds=seeds,
             resample=resample,
@@ -104,7 +109,8 @@ def measure(folder: Path, quantiles: Quantiles, truth_s: float, resample: bool, 
 
     for version, count in designs:
         coverage, wins = (counter[version, count] / study_count for counter in (covered, false_wins))
-        print(f"{folder.name}, version {version}, {count} samples: {coverage:.1%} covered, {wins:.1%} false wins")
+        design = f"{folder.name}, version {version}, {count} samples"
+        print(f"{design}: {coverage:.1%} covered, {wins:.1%} false wins")
 
 
 def main() -> None:

@@ -345,7 +345,7 @@ fn a_gpu_report_is_whole_the_same_on_any_number_of_threads_and_verified() {
     refused(&compare("all/of", "x"), "`all/of` is not a report of the GPU experiment");
     // Another GPU report replaces this one, and leaves none of its files behind.
     succeeds(&gpu(folder, &["--policies", "fgd,nomad-spread", "--out", "one"]));
-    assert_eq!(listing(&folder.join("one")).len(), 17);
+    assert_eq!(listing(&folder.join("one")).len(), 20);
 }
 
 #[test]

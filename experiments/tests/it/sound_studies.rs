@@ -175,6 +175,31 @@ fn the_usual_mistakes_of_a_design_are_pointed_out() {
 }
 
 #[test]
+fn a_winner_that_starves_jobs_or_preempts_for_free_is_pointed_out() {
+    let study = "version: 2\nrun: replay\noptions: { trace: 'swf:log.swf', drain: true }\nmetrics: [bounded_slowdown.mean]\n";
+    let site = Site::new(&format!("{study}vary: {{ queue: [easy, sjf] }}"));
+    site.write("log.swf", include_str!("../../../examples/table/jobs.swf"));
+    assert_cautions(&site, "sjf is ahead of easy but worse in `wait_s.max`");
+
+    site.write("study.yaml", &format!("{study}vary: {{ queue: [easy, srtf] }}"));
+    assert_cautions(&site, "with srtf, far more tasks are preempted");
+    site.write(
+        "study.yaml",
+        &format!(
+            "{}vary: {{ queue: [easy, srtf] }}",
+            study.replace("drain", "preemption-cost: 40s, drain")
+        ),
+    );
+    assert!(!site.run("run study.yaml --out out").contains("far more tasks"));
+
+    site.write(
+        "study.yaml",
+        &format!("{study}vary: {{ queue: [fcfs, easy, sjf], load: [0.6, 0.7, 0.8, 0.9, 1] }}"),
+    );
+    assert_cautions(&site, "the study shows 10 differences");
+}
+
+#[test]
 fn a_winner_of_every_resample_is_significant_in_version_2_and_gets_a_note_before() {
     let study = "run: replay\noptions: { trace: 'swf:log.swf', warm-up: 0s, drain: true }\nvary: { queue: [fcfs, easy] }\nresample: true\nseeds: 40\nmetrics: [wait_s.mean]\n";
     let site = Site::new(study);

@@ -69,17 +69,20 @@ def restored(folder: str | os.PathLike[str], given: Mapping[str, Any], command: 
 
 
 @contextmanager
-def extended(host: Host, folder: str, text: str, policies: Sequence[str], with_inputs: bool) -> Iterator[Host]:
-    """Provide the host of a study whose file lies in an output folder. The working directory may change meanwhile.
+def extended(
+    host: Host, folder: str, text: str, policies: Sequence[str], with_inputs: bool
+) -> Iterator[Host]:
+    """Provide the host of a study whose file lies in an output folder.
 
     The study's `text` names the `policies`. Those that neither `host` nor a file has come from the folder,
-    and so do its metric functions.
+    and so do its metric functions. The working directory may change meanwhile.
     """
     description = description_of(folder)
     stored = Host(description)
     files = [name for name in policies if _policy_files.is_named(name)]
     own = host.with_files(
-        [name for name in files if name not in stored.names or os.path.isfile(name.partition(":")[0])], with_inputs
+        [name for name in files if name not in stored.names or os.path.isfile(name.partition(":")[0])],
+        with_inputs,
     )
     metrics = [name for name in stored.metric_names if re.search(rf"\b{re.escape(name)}\b", text)]
     names = [name for name in stored.names if name in [*policies, *metrics] and name not in own.names]
@@ -113,7 +116,8 @@ def _surroundings(
         description["code"]["details"] if "code" in description else {"directory": None, "functions": []}
     )
     shares_modules = any(
-        code["shares_modules"] and (code.get("label") or code["name"]) in names for code in details["functions"]
+        code["shares_modules"] and (code.get("label") or code["name"]) in names
+        for code in details["functions"]
     )
     with (
         stored_inputs(absolute, inputs, details["directory"]) as relocation,

@@ -215,18 +215,20 @@ class Host:
         return self.cleanup.enter_context(extended(self, folder, text, names, with_inputs))
 
     def joined_with(self, stored: Host, names: Sequence[str], relocation: Relocation) -> Host:
-        """Return a host with the code of this one, and with the functions of another that have these names."""
+        """Return a host with the code of this one, and with the named functions of a `stored` one."""
         parts = [host.description for host in (stored, self) if host.description]
         kept = {name: stored._stored[name] for name in names}
         functions = kept | self._stored
-        policies = {name: policy for name, policy in stored._policies.items() if name in kept} | self._policies
+        policies = {name: stored._policies[name] for name in names if name in stored._policies}
+        policies |= self._policies
+        packages = [name for part in parts for name in part["own_policies"]["packages"]]
         codes = [part["code"] for part in parts if "code" in part]
         parameters = {name: own for code in codes for name, own in code["parameters"].items()}
         directories = (code["details"]["directory"] for code in codes)
         description = {
             "own_policies": {
                 "language": language(),
-                "packages": {name: version(name) for part in parts for name in part["own_policies"]["packages"]},
+                "packages": {name: version(name) for name in packages},
                 "policies": policies,
             },
             "code": {

@@ -56,6 +56,12 @@ def _numbers(seeds: Any) -> list[int]:
     return numbers
 
 
+def _tables_in(name: str) -> list[str]:
+    """Return the paths of the saved data frames in the name of a trace."""
+    folder = frame_folder()
+    return re.findall(re.escape(os.path.join(folder, "table-")) + r"\w+\.parquet", name) if folder else []
+
+
 def _name_of(make: Callable[[int], Any], seeds: list[int]) -> str:
     """Save the tables of all seeds, and return the trace name that selects among them."""
     function = re.sub(r"\W", "", getattr(make, "__name__", ""), flags=re.ASCII) or "workload"
@@ -63,12 +69,11 @@ def _name_of(make: Callable[[int], Any], seeds: list[int]) -> str:
     for seed in seeds:
         made = make(seed)
         name = named(made) if isinstance(made, str) or is_frame(made) else ""
-        folder = frame_folder()
-        tables = re.findall(re.escape(os.path.join(folder, "table-")) + r"\w+\.parquet", name) if folder else []
+        tables = _tables_in(name)
         if not tables:
             raise TypeError(
-                f"trace: {function}({seed}) has to return a job table, or what fauxmaster.jobs makes of one, and "
-                f"not {made!r}; in the name of any other trace, write ${{seed}}"
+                f"trace: {function}({seed}) has to return a job table, or what fauxmaster.jobs makes of one, "
+                f"and not {made!r}; in the name of any other trace, write ${{seed}}"
             )
 
         # The hash of the first seed's table keeps two functions apart, and stays when seeds are added.
@@ -80,6 +85,7 @@ def _name_of(make: Callable[[int], Any], seeds: list[int]) -> str:
         first_name = first_name or name
         if name != first_name:
             raise ValueError(
-                f"trace: {function} gives the seeds {seeds[0]} and {seed} different options; only the tables may differ"
+                f"trace: {function} gives the seeds {seeds[0]} and {seed} different options; "
+                "only the tables may differ"
             )
     return first_name
