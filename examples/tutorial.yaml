@@ -13,6 +13,7 @@ labels:
   borg-hybrid: Borg-style
   kube-default: Kubernetes
   random-fit: Random
+notes: caption
 figures:
   - { name: waiting, x: offered-load, metric: cpu_waiting }
 tables:
