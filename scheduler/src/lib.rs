@@ -11,6 +11,7 @@
 //! Each module imports only those above it in this list, and a test checks that:
 //!
 //! - `random`, `speed`: the hash behind all random numbers, and switches that change no decision.
+//! - `need_index`: finds the first waiting task or job that fits some room.
 //! - [`kube`]: kube-scheduler's plugins, one file each, and a faster way to the same decisions.
 //! - `state`: hosts with their tasks, and the hard rules ([`feasible`]).
 //! - `draft`: a snapshot that a search changes by trial.
@@ -47,6 +48,7 @@ mod kube_pass;
 mod loss;
 mod maintain;
 mod migration;
+mod need_index;
 mod pass;
 mod policy;
 mod provision;

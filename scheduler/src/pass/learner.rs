@@ -219,9 +219,13 @@ impl Learner {
         want(&mut self.wanted, &self.points, self.scale.point(&shape), sign);
     }
 
+    pub(super) const fn is_refit_due(&self) -> bool {
+        self.refit_in == 0
+    }
+
     /// Chooses the typical shapes anew if that is due.
     pub(super) fn refit(&mut self) {
-        if self.refit_in == 0 {
+        if self.is_refit_due() {
             let most = REFIT_EVERY.max(self.machines.len()) as u64;
             self.refit_in = 1 + (self.arrivals.count() / 4).min(most);
             self.set_typical(Typical::of(&self.arrivals, &self.scale));

@@ -131,6 +131,8 @@ pub(crate) struct Setup<'a, 'c> {
     pub examine: Examine,
     /// Whether the plan of a judge may evict tasks.
     pub judge_preempts: bool,
+    /// Whether the score may choose GPU devices at random.
+    pub draws_devices: bool,
     /// A judge that chooses in place of the score, and reads that score.
     pub rescorer: Option<Arc<dyn Judge>>,
 }
@@ -144,7 +146,8 @@ impl<'a, 'c: 'a> Setup<'a, 'c> {
     /// Begins a pass of `shape-fit`. Among allocs, best fit decides.
     pub(crate) fn by_shapes(self, parts: Option<Parts>) -> Box<dyn Place<'c> + 'a> {
         let (scorer, traits) = scorer::of(BestFit);
-        self.begin((scorer, Traits { learns: true, parts, has_upper: false, ..traits }))
+        let setup = Self { draws_devices: false, ..self };
+        setup.begin((scorer, Traits { learns: true, parts, has_upper: false, ..traits }))
     }
 
     #[inline(never)]
@@ -163,6 +166,7 @@ pub(crate) struct Pass<'a, 'c> {
     options: Settings<'a>,
     examine: Examine,
     judge_preempts: bool,
+    draws_devices: bool,
     weights: Weights,
     inverse_weights: f64,
     /// Tie-break seed of each row. It depends on the machine and not on the number of the row.
@@ -233,7 +237,8 @@ pub(crate) struct Decisions {
 
 impl<'a, 'c> Pass<'a, 'c> {
     fn new((scorer, mut traits): (Box<dyn Scorer>, Traits), setup: Setup<'a, 'c>) -> Self {
-        let Setup { snapshot, options, weights, examine, judge_preempts, rescorer } = setup;
+        let Setup { snapshot, options, weights, examine, judge_preempts, draws_devices, rescorer } =
+            setup;
         let base_judge = rescorer.and_then(|rescorer| traits.judge.replace(rescorer));
         let is_exact = examine == Examine::All && options.speed.index;
         let by_blocks = is_exact && traits.has_upper;
@@ -277,6 +282,7 @@ impl<'a, 'c> Pass<'a, 'c> {
             options,
             examine,
             judge_preempts,
+            draws_devices,
             weights,
         };
         pass.shapes =

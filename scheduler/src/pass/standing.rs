@@ -7,6 +7,7 @@ use cell::{Bytes, MilliCpu, TaskId};
 
 use super::backlog::has_local_rules;
 use super::desk::Desk;
+use super::learner::Learner;
 use super::{Decisions, Examine, Pass};
 use crate::score::judge::Asked;
 use crate::speed::Speed;
@@ -283,6 +284,18 @@ impl<'c> Planner<'c> for Standing<'_, 'c> {
 
     fn draws(&self) -> bool {
         self.pass.draws()
+    }
+
+    fn forgets_failures(&self, preempts: bool) -> bool {
+        let pass = &self.pass;
+        // A learner refits in the next attempt, unless a failed preemption has marked the class as hopeless.
+        let learner_forgets =
+            |learner: &Learner| learner.grid.is_none() && !learner.is_refit_due() && !preempts;
+        pass.examine == Examine::All
+            && !(pass.draws_devices && pass.snapshot.is_wide)
+            && pass.traits.judge.is_none()
+            && pass.snapshot.cluster.is_none()
+            && pass.learner.as_deref().is_none_or(learner_forgets)
     }
 
     fn shuffle_independently(&mut self) {

@@ -168,7 +168,9 @@ impl Policy {
         let (weights, examine, judge_preempts) = (self.weights, self.examine, self.hooks.is_some());
         let judge = self.hooks.as_ref().and_then(Hooks::judge);
         let rescorer = judge.clone().filter(|judge| judge.reads_base());
-        let pass = Setup { snapshot, options, weights, examine, judge_preempts, rescorer };
+        let draws_devices = matches!(self.base, Base::Own(_) | Base::Peer(Peer::RandomFit));
+        let pass =
+            Setup { snapshot, options, weights, examine, judge_preempts, draws_devices, rescorer };
         if let Some(judge) =
             judge.clone().filter(|judge| !judge.reads_base() && !matches!(self.base, Base::Kube(_)))
         {

@@ -2,6 +2,7 @@
 //!
 //! Source: Ghodsi et al. (NSDI '11).
 
+use super::backfill::Order;
 use super::{Discipline, Named, Queued, Round};
 
 pub(super) const NAMED: Named = Named {
@@ -16,7 +17,7 @@ struct Drf;
 
 impl Discipline for Drf {
     fn schedule(&mut self, round: &mut Round<'_, '_, '_>) {
-        round.backfill_by(Round::share, false);
+        round.backfill_in(Order::ByUser(&|round, job| round.share(job)));
     }
 
     fn order(&self, round: &Round<'_, '_, '_>) -> Vec<Queued> {

@@ -1,5 +1,6 @@
 //! EASY backfilling. Source: Lifka (JSSPP '95); Mu'alem and Feitelson (IEEE TPDS 12, 2001).
 
+use super::backfill::Order;
 use super::{Discipline, Named, Round};
 
 pub(super) const NAMED: Named = Named {
@@ -16,7 +17,7 @@ impl Discipline for Easy {
     fn schedule(&mut self, round: &mut Round<'_, '_, '_>) {
         if round.start_in_order().is_some() {
             round.protect_first();
-            round.backfill();
+            round.backfill_in(Order::Queue);
         }
     }
 }

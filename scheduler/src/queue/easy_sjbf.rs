@@ -1,5 +1,6 @@
 //! EASY backfilling that tries the shortest jobs first. Source: Tsafrir, Etsion and Feitelson (IEEE TPDS 18, 2007).
 
+use super::backfill::Order;
 use super::{Discipline, Named, Round};
 
 pub(super) const NAMED: Named = Named {
@@ -19,7 +20,7 @@ impl Discipline for EasySjbf {
             let requested = |round: &Round<'_, '_, '_>, job| {
                 round.ticket(job).left_ms.unwrap_or(u64::MAX) as f64
             };
-            round.backfill_by(requested, false);
+            round.backfill_in(Order::ByJob(&requested));
         }
     }
 }

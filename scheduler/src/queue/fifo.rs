@@ -1,5 +1,6 @@
 //! First fit: backfilling without a reservation, under which wide jobs starve.
 
+use super::backfill::Order;
 use super::{Discipline, Named, Round};
 
 pub(super) const NAMED: Named = Named {
@@ -14,6 +15,6 @@ struct FirstFit;
 
 impl Discipline for FirstFit {
     fn schedule(&mut self, round: &mut Round<'_, '_, '_>) {
-        round.backfill();
+        round.backfill_in(Order::Queue);
     }
 }

@@ -40,6 +40,10 @@ pub(super) fn least(a: Room, b: Room) -> Room {
     std::array::from_fn(|at| a[at].min(b[at]))
 }
 
+pub(super) fn most(a: Room, b: Room) -> Room {
+    std::array::from_fn(|at| a[at].max(b[at]))
+}
+
 pub(super) fn holds(room: Room, need: Room) -> bool {
     need.iter().zip(room).all(|(&need, room)| need <= 0 || need <= room)
 }

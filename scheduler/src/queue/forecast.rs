@@ -45,6 +45,7 @@ impl JobQueue {
     /// Makes a pass, and then plans all jobs that are left. That spoils the queue.
     pub(crate) fn forecast(mut self, placer: &mut dyn Planner<'_>) -> Vec<Forecast> {
         let (mut steps, mut all, mut planned_count) = (Vec::new(), Vec::new(), 0);
+        self.notes_all_failures = true;
         self.visit(placer, &mut steps, |discipline, round| {
             let known = round.steps.len();
             discipline.schedule(round);

@@ -2,7 +2,7 @@
 //! through each queue.
 //!
 //! Waiting jobs that nothing but their submission tells apart form a class, and a pass visits only the first of each.
-//! So its cost follows the number of classes, not the length of the queue.
+//! Where the classes are many, [backfilling](super::backfill) visits only those that may start.
 
 mod correct;
 mod live;
@@ -19,7 +19,8 @@ use cell::{Cell, Constraint, JobId, Priority, TaskId, UserId};
 use self::correct::LastPass;
 use super::calendar::{Calendar, Reservation};
 use super::fit::{Room, Shape, plus, times};
-use super::{Discipline, Round, Schedule, Ticket};
+use super::heads::HeadIndex;
+use super::{Discipline, Round, Schedule, Ticket, backfill};
 use crate::loss::Objective;
 use crate::stage::{Planner, Step, Victims};
 use crate::state::accounting::Accounting;
@@ -44,6 +45,8 @@ pub(super) struct Level {
     pub classes: BTreeMap<ClassKey, BTreeSet<Turn>>,
     /// The first job of each class.
     pub heads: BTreeSet<Turn>,
+    /// The same jobs by their needs, once backfilling has asked for that.
+    pub index: Option<HeadIndex>,
     pub running: BTreeSet<Queued>,
 }
 
@@ -133,6 +136,12 @@ pub struct JobQueue {
     /// Whether room is made for those by migration. Only then the same is noted of gangs.
     pub(crate) migrates: bool,
     pub(super) refused_gangs: Vec<Queued>,
+    /// Whether the owner reads which jobs the policy has refused, so that no attempt may be left out.
+    pub(crate) notes_all_failures: bool,
+    /// Whether the rules and the cell's jobs allow backfilling by an index.
+    pub(super) suits_index: bool,
+    /// The queues that the last pass has backfilled by their index. `refused` lacks the jobs that were left out there.
+    pub(super) indexed_levels: Vec<LevelKey>,
     pub(super) last_pass: LastPass,
     /// The job of each queue whose reservation holds until the queue's next turn.
     pub(super) protected: BTreeMap<LevelKey, Queued>,
@@ -179,6 +188,9 @@ impl JobQueue {
             refused: BTreeSet::new(),
             migrates: false,
             refused_gangs: Vec::new(),
+            notes_all_failures: false,
+            suits_index: false,
+            indexed_levels: Vec::new(),
             last_pass: LastPass::default(),
             protected: BTreeMap::new(),
             blockers: Vec::new(),
@@ -224,6 +236,7 @@ impl JobQueue {
     pub fn set_work_conserving(&mut self, is_on: bool) {
         self.is_work_conserving = is_on;
         self.has_live_rules = true;
+        self.suits_index = false;
     }
 
     /// Has to be called when a task that is not of this queue has left its machine.
@@ -324,11 +337,21 @@ impl JobQueue {
     pub(crate) fn jobs_changed(&mut self, cell: &Cell) {
         let priorities = cell.jobs.iter().filter(|it| !it.tasks.is_empty()).map(|it| it.priority);
         self.lowest = priorities.filter(|it| self.preempts && !it.band().is_prod()).min();
+        // In a live cell, a job may wait below its priority, and its limits may change while it waits.
+        self.suits_index = !self.has_live_rules && backfill::suits(cell);
+        for level in self.levels.values_mut() {
+            level.index = None;
+        }
     }
 
     /// Iterates over the single tasks whose turn it was in the last pass, and that found no room.
     pub(crate) fn refused(&self) -> impl Iterator<Item = TaskId> + '_ {
-        self.refused.iter().copied().filter(|it| self.members[it].run.is_none())
+        let mut tasks = self.refused.clone();
+        for key in &self.indexed_levels {
+            let heads = self.levels[key].heads.iter().map(|&(.., job)| &self.entry(job).tasks);
+            tasks.extend(heads.filter(|tasks| tasks.len() == 1).flatten());
+        }
+        tasks.into_iter().filter(|task| self.members[task].run.is_none())
     }
 
     /// Iterates over the tasks of each such gang.
@@ -382,6 +405,7 @@ impl JobQueue {
         self.blockers.clear();
         self.refused.clear();
         self.refused_gangs.clear();
+        self.indexed_levels.clear();
         placer.renew_budgets();
         let (mut after, mut blocked) = (Bound::Unbounded, Vec::new());
         loop {
@@ -500,7 +524,7 @@ impl JobQueue {
         let Entry { ticket, level, user, shape, turn, .. } = self.entry(id);
         let (key, level, turn) =
             ((ticket.left_ms, *user, ticket.account, Arc::clone(shape)), *level, *turn);
-        let Level { classes, heads, .. } = self.levels.entry(level).or_default();
+        let Level { classes, heads, index, .. } = self.levels.entry(level).or_default();
         let mut class = match classes.entry(key) {
             std::collections::btree_map::Entry::Occupied(class) => class,
             vacant => vacant.insert_entry(BTreeSet::new()),
@@ -511,6 +535,10 @@ impl JobQueue {
         if before != turns.first().copied() {
             before.iter().for_each(|it| _ = heads.remove(it));
             heads.extend(turns.first());
+            if let Some(index) = index {
+                before.into_iter().for_each(|turn| index.remove(turn));
+                turns.first().into_iter().for_each(|&turn| index.add(turn));
+            }
         }
         if turns.is_empty() {
             class.remove();

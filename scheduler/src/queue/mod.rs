@@ -10,8 +10,10 @@
 //! - `jobs`: the queue itself, which groups tasks into jobs and keeps gangs whole.
 //! - `round`: what a discipline sees and may do. `start`, `reserve` and `victims` carry that out.
 //! - `fit`: whether a job fits into some room. `calendar`: the room on each machine over time.
+//! - `backfill`: leaves out the jobs that cannot start, by an index of their needs (`heads`) and a bound of the room (`openings`).
 //! - `forecast`: why each job waits, and until when.
 
+mod backfill;
 mod calendar;
 mod conservative;
 mod drf;
@@ -22,8 +24,10 @@ mod fcfs;
 mod fifo;
 mod fit;
 mod forecast;
+mod heads;
 mod jobs;
 mod least_loss;
+mod openings;
 mod reserve;
 mod round;
 mod sjf;

@@ -6,6 +6,7 @@ use std::ops::Bound;
 
 use cell::UserId;
 
+use super::backfill::Order;
 use super::calendar::View;
 use super::fit::{Room, capacity, open_rows, plus};
 use super::jobs::{JobQueue, Level, LevelKey, Queued};
@@ -76,11 +77,16 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
 
     /// Returns the partition if it is blocked.
     pub(super) fn finish(mut self) -> Option<usize> {
-        let has_refused = !(self.queue.refused.is_empty() && self.queue.refused_gangs.is_empty());
-        if self.queue.levels.len() > 1 || has_refused || self.queue.migrates {
+        if self.keeps_protection() {
             self.settle_protection();
         }
         self.is_blocked.then_some(self.key.1)
+    }
+
+    /// Whether the protected job needs its reservation after the round, against other queues, migration or the optimizer.
+    pub(super) fn keeps_protection(&self) -> bool {
+        let has_refused = !(self.queue.refused.is_empty() && self.queue.refused_gangs.is_empty());
+        self.queue.levels.len() > 1 || has_refused || self.queue.migrates
     }
 
     /// Returns the tasks of a job, the largest first.
@@ -263,6 +269,8 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
 
 impl Schedule for LargestFirst {
     fn schedule(&self, round: &mut Round<'_, '_, '_>) {
-        round.backfill_by(|round, job| -self.size(round.queue.entry(job).shape.total), false);
+        round.backfill_in(Order::ByJob(&|round, job| {
+            -self.size(round.queue.entry(job).shape.total)
+        }));
     }
 }

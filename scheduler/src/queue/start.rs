@@ -123,7 +123,7 @@ impl<'c> Round<'_, '_, 'c> {
     }
 
     /// Prepares [`Round::may_fit`]. For single tasks on many machines, the policy's indexes are faster.
-    fn sum_free_room(&mut self) {
+    pub(super) fn sum_free_room(&mut self) {
         if self.known.free.is_none() && !self.view.has_victims {
             let snapshot = self.snapshot();
             let rooms = open_rows(snapshot).map(|row| free(snapshot, row).map(|it| it.max(0)));

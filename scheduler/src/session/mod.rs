@@ -353,6 +353,9 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
             }
         }
         let mut improve = self.improve.take();
+        if let Some(jobs) = &mut self.jobs {
+            jobs.notes_all_failures = improve.is_some();
+        }
         let steps = match &mut improve {
             Some(stage) => stage.pass(self, now_ms),
             None => self.place_admitted(now_ms),

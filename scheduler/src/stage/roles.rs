@@ -33,6 +33,12 @@ pub(crate) trait Planner<'c>: Place<'c> {
         true
     }
 
+    /// Whether later decisions are the same with and without a [`Planner::place_one`] that fails or is undone, for a task without
+    /// packages. `preempts` says whether the last such attempt for the task may preempt.
+    fn forgets_failures(&self, _preempts: bool) -> bool {
+        false
+    }
+
     fn shuffle_independently(&mut self) {}
 }
 

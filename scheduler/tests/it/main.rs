@@ -12,6 +12,7 @@ mod kube;
 mod kube_ties;
 mod layers;
 mod live;
+mod long_queues;
 mod model;
 mod own;
 mod peers;
