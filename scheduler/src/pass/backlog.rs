@@ -2,7 +2,8 @@
 //! has changed and not what waits.
 //!
 //! A class that found neither room nor victims can only succeed on a machine that has gained room
-//! since. So it is tried on these few alone, and mostly not at all. The decisions, and the random
+//! since. So it is tried on these few alone, and mostly not at all. If such classes are many, they
+//! are [parked](super::parked), and a pass does not even look at each. The decisions, and the random
 //! numbers of each, are those of a pass over the whole queue.
 
 use std::cmp::Reverse;
@@ -11,12 +12,20 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use cell::{Cell, JobKind, Priority, TaskId, UserId};
 
 use super::least_loss::Kind;
+use super::parked::Parked;
 use super::{Decisions, Pass};
 use crate::pass::equivalence::ClassIndex;
 use crate::stage::QueueOrder;
 
 /// Number of changes beyond which score tables are faster than a look at each machine. Our choice.
 const FREED_MAX: usize = 512;
+
+/// Number of new groups of a priority beyond which those that have failed are parked. Our choice: to look at so many costs less
+/// than to index them.
+const UNPARKED_MAX: usize = 32;
+
+/// The number of leading amounts that are CPU and RAM.
+const CPU_AND_RAM: usize = 2;
 
 /// Whether a task that leaves a machine can help others on that machine alone, and only by its room.
 pub(super) fn has_local_rules(cell: &Cell) -> bool {
@@ -56,7 +65,7 @@ impl Freed {
 }
 
 /// The tasks of one user, who take turns with those of others; in FIFO order, all tasks.
-type Lane = Option<UserId>;
+pub(super) type Lane = Option<UserId>;
 
 /// The waiting tasks by priority.
 #[derive(Debug, Default)]
@@ -67,6 +76,11 @@ pub(super) struct Level {
     /// Each lane's tasks by their turns, ascending. No list is empty.
     pub lanes: BTreeMap<Lane, VecDeque<(u64, TaskId, ClassIndex)>>,
     pub groups: BTreeMap<ClassIndex, Group>,
+    /// Each group is either in `parked`, or in this set.
+    unparked: BTreeSet<ClassIndex>,
+    parked: Parked,
+    /// The number of failed groups that the last parking has left out, or fewer.
+    left_out_count: usize,
     task_count: u64,
     /// [`Freed::now`] at the last pass.
     seen: usize,
@@ -76,25 +90,30 @@ pub(super) struct Level {
 #[derive(Debug, Default)]
 pub(super) struct Group {
     tasks: BTreeMap<Lane, VecDeque<(u64, TaskId)>>,
-    /// CPU and RAM that each is charged.
-    charge: [i64; 2],
+    /// What each is charged, in the order and units of [`crate::Occupancy::free`].
+    pub charge: [i64; 6],
     /// Whether the last pass found no place for them, or they have all chosen to wait for free room.
     has_failed: bool,
+    /// Whether they have failed although a freed row had room, for example by a constraint. Parking would spare no attempt.
+    lacks_more_than_room: bool,
 }
 
 impl Group {
     fn task_count(&self) -> usize {
         self.tasks.values().map(VecDeque::len).sum()
     }
+
+    /// Iterates over the lanes in which the group has tasks, each with the turn of the first.
+    pub(super) fn first_turns(&self) -> impl Iterator<Item = (Lane, u64)> + '_ {
+        self.tasks.iter().map(|(&lane, tasks)| (lane, tasks[0].0))
+    }
 }
 
 impl Backlog {
     /// Makes the next pass try some tasks on all machines.
     pub(super) fn try_again(&mut self, Kind { priority, class }: Kind) {
-        if let Some(group) =
-            self.0.get_mut(&priority).and_then(|level| level.groups.get_mut(&class))
-        {
-            group.has_failed = false;
+        if let Some(level) = self.0.get_mut(&priority) {
+            level.set_failed(class, false);
         }
     }
 }
@@ -102,7 +121,122 @@ impl Backlog {
 /// The place of a task in its level's order: its rank in its lane, and the lane's oldest turn.
 type Place = (usize, u64);
 
+/// The next task of a group in a lane.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Head {
+    place: Place,
+    class: ClassIndex,
+    lane: Lane,
+    /// Its position among the group's tasks in the lane.
+    position: usize,
+}
+
+/// A place before which no parked task of a lane fits the freed room.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Bookmark {
+    place: Place,
+    lane: Lane,
+}
+
+/// The tasks of a level whose turn is still to come in a pass.
+#[derive(Default)]
+struct Agenda {
+    heads: BinaryHeap<Reverse<Head>>,
+    bookmarks: BinaryHeap<Reverse<Bookmark>>,
+}
+
+impl Agenda {
+    fn of(level: &Level, turn: &Turn) -> Self {
+        let mut agenda = Self::default();
+        if turn.rooms.is_none() || level.unparked.len() > level.groups.len() / 2 {
+            // To look at all groups costs less than to look up most of them.
+            for class in turn.hopeful(level.groups.iter()) {
+                agenda.add_group(level, class);
+            }
+            return agenda;
+        }
+
+        let unparked = level.unparked.iter().map(|class| (class, &level.groups[class]));
+        turn.hopeful(unparked).for_each(|class| agenda.add_group(level, class));
+        agenda
+            .bookmarks
+            .extend(level.parked.lanes().map(|lane| Reverse(Bookmark { place: (0, 0), lane })));
+        agenda
+    }
+
+    fn add_group(&mut self, level: &Level, class: ClassIndex) {
+        for (lane, turn) in level.groups[&class].first_turns() {
+            self.heads.push(Reverse(Head {
+                place: level.place_of(lane, turn),
+                class,
+                lane,
+                position: 0,
+            }));
+        }
+    }
+
+    /// Takes out the next task that may succeed. If its group is parked, that ends.
+    fn pop(&mut self, level: &mut Level, turn: &Turn) -> Option<Head> {
+        while let Some(Reverse(Bookmark { place, .. })) = self.bookmarks.peek()
+            && self.heads.peek().is_none_or(|Reverse(head)| *place < head.place)
+            && let Some(Reverse(Bookmark { place, lane })) = self.bookmarks.pop()
+        {
+            let Some(front) = level.parked.first_that(lane, |charge| turn.has_room_for(charge))
+            else {
+                continue;
+            };
+            let next = level.place_of(lane, front.turn);
+            // Otherwise other tasks come first, and may take the room.
+            if next == place {
+                level.unpark(front.class);
+                self.add_group(level, front.class);
+            }
+            self.bookmarks.push(Reverse(Bookmark { place: next, lane }));
+        }
+        self.heads.pop().map(|Reverse(head)| head)
+    }
+}
+
 impl Level {
+    fn set_failed(&mut self, class: ClassIndex, has_failed: bool) {
+        if !has_failed {
+            self.unpark(class);
+        }
+        self.groups.entry(class).and_modify(|group| group.has_failed = has_failed);
+    }
+
+    fn has_failed_groups(&self) -> bool {
+        !self.parked.is_empty() || self.unparked.iter().any(|class| self.groups[class].has_failed)
+    }
+
+    /// Parks the groups that lack room, if many groups have come or were unparked since the last time.
+    fn park_if_due(&mut self) {
+        self.left_out_count = self.left_out_count.min(self.unparked.len());
+        if self.unparked.len() <= self.left_out_count + UNPARKED_MAX {
+            return;
+        }
+
+        let lacks_room = |class: &ClassIndex| {
+            let group = &self.groups[class];
+            group.has_failed && !group.lacks_more_than_room
+        };
+        for class in self.unparked.extract_if(.., lacks_room) {
+            self.parked.insert(class, &self.groups[&class]);
+        }
+        self.left_out_count =
+            self.unparked.iter().filter(|class| self.groups[class].has_failed).count();
+    }
+
+    /// Has to be called before a group's tasks change. Does nothing if the group is not parked.
+    fn unpark(&mut self, class: ClassIndex) {
+        if !self.parked.is_empty()
+            && let Some(group) = self.groups.get(&class)
+            && self.unparked.insert(class)
+        {
+            self.parked.remove(class, group);
+        }
+    }
+
     fn place_of(&self, lane: Lane, turn: u64) -> Place {
         let turns = &self.lanes[&lane];
         (turns.partition_point(|other| other.0 < turn), turns[0].0)
@@ -117,8 +251,9 @@ impl Level {
     }
 }
 
-fn holds(room: [i64; 2], charge: [i64; 2]) -> bool {
-    room[0] >= charge[0] && room[1] >= charge[1]
+/// Whether a room is enough for a charge, in as many resources as the room lists.
+fn holds(room: &[i64], charge: &[i64; 6]) -> bool {
+    room.iter().zip(charge).all(|(room, charge)| room >= charge)
 }
 
 /// Adds an item to the sorted list of a lane. Nearly all go to its end.
@@ -144,14 +279,17 @@ impl Pass<'_, '_> {
     pub(super) fn set_waiting(&mut self, turn: u64, task: TaskId, waits: bool) {
         let (class, job) = (self.class_of(task), self.snapshot.cell.job(task.job));
         let lane = (self.options.queue == QueueOrder::RoundRobin).then_some(job.user);
-        let charge = self.class(class).demand.charge;
+        let charge = self.class(class).demand.amounts();
         let level = self.backlog.0.entry(job.priority).or_default();
-        let group = level.groups.entry(class).or_default();
+        level.unpark(class);
+        let group = level.groups.entry(class).or_insert_with(|| {
+            level.unparked.insert(class);
+            Group { charge, ..Group::default() }
+        });
         if waits {
             level.task_count += 1;
             insert(&mut level.lanes, lane, (turn, task, class));
             insert(&mut group.tasks, lane, (turn, task));
-            group.charge = [charge.cpu, charge.ram];
             group.has_failed &=
                 self.weighing.patient_count(Kind { priority: job.priority, class }) == 0;
             return;
@@ -161,6 +299,7 @@ impl Pass<'_, '_> {
         remove(&mut group.tasks, lane, &(turn, task));
         if group.tasks.is_empty() {
             level.groups.remove(&class);
+            level.unparked.remove(&class);
         }
     }
 
@@ -171,7 +310,9 @@ impl Pass<'_, '_> {
         let mut next = levels.keys().next_back().copied();
         while let Some(priority) = next.filter(|_| !self.is_stopped) {
             let known = decisions.evicted.len();
-            self.decide_level(priority, levels.entry(priority).or_default(), &mut decisions);
+            let resource_count = self.decisive_resource_count(levels.len());
+            let level = levels.entry(priority).or_default();
+            self.decide_level(priority, level, resource_count, &mut decisions);
             for (_, victim) in &decisions.evicted[known..] {
                 levels.entry(self.snapshot.cell.job(victim.job).priority).or_default();
             }
@@ -181,14 +322,33 @@ impl Pass<'_, '_> {
         decisions
     }
 
-    fn decide_level(&mut self, priority: Priority, level: &mut Level, decisions: &mut Decisions) {
+    /// Returns how many of the leading resources a parked task has to find on a freed row in order to be tried.
+    ///
+    /// An attempt that lacks only disk or GPUs fails too. But under `least-loss` it renews a choice to wait, and it keeps the
+    /// class at a lower priority from making a learner refit.
+    fn decisive_resource_count(&self, level_count: usize) -> usize {
+        let failures_matter =
+            self.options.objective.is_some() || self.traits.learns && level_count > 1;
+        if failures_matter { CPU_AND_RAM } else { 6 }
+    }
+
+    fn decide_level(
+        &mut self,
+        priority: Priority,
+        level: &mut Level,
+        resource_count: usize,
+        decisions: &mut Decisions,
+    ) {
+        if self.options.speed.index && self.options.order.is_none() {
+            level.park_if_due();
+        }
+
         let seen = std::mem::replace(&mut level.seen, self.freed.now());
-        let freed =
-            self.freed.since(seen).filter(|_| level.groups.values().any(|it| it.has_failed));
-        let rooms =
-            freed.map(|rows| rows.iter().map(|&row| (row, self.room(row, priority))).collect());
+        let freed = self.freed.since(seen).filter(|_| level.has_failed_groups());
+        let with_room = |&row: &usize| FreedRow { row, room: self.room(row, priority) };
         let mut turn = Turn {
-            rooms,
+            rooms: freed.map(|rows| rows.iter().map(with_room).collect()),
+            resource_count,
             failed: BTreeSet::new(),
             spared: BTreeSet::new(),
             patient: BTreeSet::new(),
@@ -207,41 +367,40 @@ impl Pass<'_, '_> {
             [(turn.spared, false), (turn.patient, true), (turn.failed, true)]
         {
             for class in classes {
-                level.groups.entry(class).and_modify(|group| group.has_failed = has_failed);
+                level.set_failed(class, has_failed);
             }
         }
     }
 
     fn decide_in_turn(
         &mut self,
-        level: &Level,
+        level: &mut Level,
         victims: &[TaskId],
         turn: &mut Turn,
         decisions: &mut Decisions,
     ) {
-        let mut heads = BinaryHeap::new();
-        for (&class, group) in turn.hopeful(level) {
-            for (&lane, tasks) in &group.tasks {
-                heads.push(Reverse((level.place_of(lane, tasks[0].0), class, lane, 0)));
-            }
-        }
+        let mut agenda = Agenda::of(level, turn);
         let before = self.decision_count;
-        while let Some(Reverse((place, class, lane, index))) = heads.pop() {
+        while let Some(Head { place, class, lane, position }) = agenda.pop(level, turn) {
             let group = &level.groups[&class];
             if !self.narrow(class, Some(group), turn) {
                 continue;
             }
             self.decision_count = before + level.ahead_of(place) + 1;
             let tasks = &group.tasks[&lane];
-            let task = tasks[index].1;
+            let task = tasks[position].1;
             if !self.attempt(class, task, turn, decisions) {
+                if !group.lacks_more_than_room && turn.has_room_for(&group.charge) {
+                    level.groups.entry(class).and_modify(|group| group.lacks_more_than_room = true);
+                }
                 continue;
             }
             let patient_count = self.weighing.patient_count(self.kind_of(class, task));
             if patient_count > 0 && patient_count == group.task_count() {
                 turn.patient.insert(class);
-            } else if let Some(&(next, _)) = tasks.get(index + 1) {
-                heads.push(Reverse((level.place_of(lane, next), class, lane, index + 1)));
+            } else if let Some(&(next, _)) = tasks.get(position + 1) {
+                let place = level.place_of(lane, next);
+                agenda.heads.push(Reverse(Head { place, class, lane, position: position + 1 }));
             }
         }
         self.decision_count = before + level.task_count;
@@ -263,7 +422,8 @@ impl Pass<'_, '_> {
         let Some((group, rooms)) = group.filter(|it| it.has_failed).zip(turn.rooms.as_ref()) else {
             return true;
         };
-        let rows = rooms.iter().filter(|it| holds(it.1, group.charge)).map(|it| it.0);
+        let fitting = rooms.iter().filter(|freed| holds(&freed.room[..CPU_AND_RAM], &group.charge));
+        let rows = fitting.map(|freed| freed.row);
         self.candidates = Some(rows.collect()).filter(|rows: &Vec<usize>| !rows.is_empty());
         self.candidates.is_some()
     }
@@ -285,31 +445,40 @@ impl Pass<'_, '_> {
             return is_spared;
         };
         self.assign(task, row, victims, decisions);
-        for (_, room) in turn.rooms.iter_mut().flatten().filter(|it| it.0 == row) {
-            *room = self.room(row, self.snapshot.cell.job(task.job).priority);
+        for freed in turn.rooms.iter_mut().flatten().filter(|freed| freed.row == row) {
+            freed.room = self.room(row, self.snapshot.cell.job(task.job).priority);
         }
         true
     }
 
-    /// Returns the CPU and RAM that a row has for a priority, if that preempts all that it may.
-    fn room(&self, row: usize, priority: Priority) -> [i64; 2] {
-        let host = &self.snapshot.hosts[row];
-        let mut room = host.free;
-        for &task in &host.tasks {
+    /// Returns the room that a row has for a priority, if that preempts all that it may.
+    fn room(&self, row: usize, priority: Priority) -> [i64; 6] {
+        let mut room = self.snapshot.free(row);
+        for &task in self.snapshot.tasks_on(row) {
             let theirs = self.snapshot.cell.job(task.job).priority;
             if theirs < priority && !theirs.band().is_prod() {
-                room.add(self.snapshot.placed(task).expect("it is on the row").demand.charge);
+                for (amount, charged) in room.iter_mut().zip(self.snapshot.charged(task)) {
+                    *amount = amount.saturating_add(charged);
+                }
             }
         }
         // A request of zero fits an overcommitted machine.
-        [room.cpu.max(0), room.ram.max(0)]
+        room.map(|amount| amount.max(0))
     }
+}
+
+/// A row that may have gained room since the last pass.
+struct FreedRow {
+    row: usize,
+    room: [i64; 6],
 }
 
 /// What a pass knows while it decides about one priority.
 pub(super) struct Turn {
-    /// The rows that may have gained room since the last pass, with their room; `None` if that does not help.
-    rooms: Option<Vec<(usize, [i64; 2])>>,
+    /// `None` if the freed rows are too many, or no group has failed.
+    rooms: Option<Vec<FreedRow>>,
+    /// See [`Pass::decisive_resource_count`].
+    resource_count: usize,
     /// Classes that found neither room nor victims.
     failed: BTreeSet<ClassIndex>,
     /// Classes whose victims a stage has spared. It may answer otherwise at any time.
@@ -319,18 +488,65 @@ pub(super) struct Turn {
 }
 
 impl Turn {
-    /// Returns the groups that may succeed.
+    /// Returns the classes of those groups that may succeed.
     pub(super) fn hopeful<'t>(
         &'t self,
-        level: &'t Level,
-    ) -> impl Iterator<Item = (&'t ClassIndex, &'t Group)> {
-        let most = self.rooms.as_ref().map_or([i64::MAX; 2], |rooms| {
-            [0, 1].map(|resource| rooms.iter().map(|it| it.1[resource]).max().unwrap_or(-1))
+        groups: impl Iterator<Item = (&'t ClassIndex, &'t Group)>,
+    ) -> impl Iterator<Item = ClassIndex> {
+        let most: [i64; CPU_AND_RAM] = std::array::from_fn(|resource| {
+            self.rooms.iter().flatten().map(|freed| freed.room[resource]).max().unwrap_or(-1)
         });
         let has_room = move |charge| {
-            holds(most, charge)
-                && self.rooms.as_ref().is_none_or(|all| all.iter().any(|it| holds(it.1, charge)))
+            self.rooms.as_ref().is_none_or(|rooms| {
+                holds(&most, charge)
+                    && rooms.iter().any(|freed| holds(&freed.room[..CPU_AND_RAM], charge))
+            })
         };
-        level.groups.iter().filter(move |(_, it)| !it.has_failed || has_room(it.charge))
+        groups
+            .filter(move |(_, group)| !group.has_failed || has_room(&group.charge))
+            .map(|(&class, _)| class)
+    }
+
+    /// Whether a freed row has room for a parked task.
+    fn has_room_for(&self, charge: &[i64; 6]) -> bool {
+        self.rooms.iter().flatten().any(|freed| holds(&freed.room[..self.resource_count], charge))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cell::JobId;
+
+    use super::*;
+
+    #[test]
+    fn a_pass_visits_one_of_many_failed_groups_if_only_that_one_finds_room() {
+        let mut level = Level::default();
+        for number in 0..100_u32 {
+            let class = number as usize;
+            let task = TaskId { job: JobId(number), position: 0 };
+            let mut group =
+                Group { charge: [1, 200 - i64::from(number), 0, 0, 0, 0], ..Group::default() };
+            insert(&mut group.tasks, None, (number.into(), task));
+            insert(&mut level.lanes, None, (number.into(), task, class));
+            level.groups.insert(class, group);
+            level.unparked.insert(class);
+        }
+        level.park_if_due();
+        (0..100).for_each(|class| level.set_failed(class, true));
+        level.park_if_due();
+
+        let mut turn = Turn {
+            rooms: Some(vec![FreedRow { row: 0, room: [1, 150, 0, 0, 0, 0] }]),
+            resource_count: 6,
+            failed: BTreeSet::new(),
+            spared: BTreeSet::new(),
+            patient: BTreeSet::new(),
+        };
+        let mut agenda = Agenda::of(&level, &turn);
+        assert_eq!(agenda.pop(&mut level, &turn).map(|head| head.class), Some(50));
+        turn.rooms = Some(vec![FreedRow { row: 0, room: [0; 6] }]);
+        assert!(agenda.pop(&mut level, &turn).is_none());
+        assert_eq!(level.unparked, BTreeSet::from([50]));
     }
 }

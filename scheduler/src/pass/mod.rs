@@ -34,6 +34,7 @@
 //!
 //! - `scorer`: the loops over rows, which alone are compiled for each score.
 //! - `backlog`, `ordered`: a standing pass tries only the tasks for which something has changed.
+//! - `parked`: finds those among many classes that fit the freed room.
 //! - `equivalence`: tasks with the same demand and rules share a class.
 //! - `score_cache`: keeps the scores of each class, and notes how current they are.
 //! - `score_table`: a key for each machine, with an index, for policies that sample and scores
@@ -59,6 +60,7 @@ mod least_loss;
 mod loads;
 mod offers;
 mod ordered;
+mod parked;
 mod peaks;
 mod preempt;
 mod preemption;

@@ -44,7 +44,7 @@ impl Pass<'_, '_> {
     ) {
         let of_victims: Vec<ClassIndex> = victims.iter().map(|&it| self.class_of(it)).collect();
         let mut hopeful: Vec<ClassIndex> =
-            turn.hopeful(level).map(|it| *it.0).chain(of_victims.iter().copied()).collect();
+            turn.hopeful(level.groups.iter()).chain(of_victims.iter().copied()).collect();
         if hopeful.is_empty() {
             return;
         }
