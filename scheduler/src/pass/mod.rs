@@ -440,7 +440,8 @@ impl<'a, 'c> Pass<'a, 'c> {
             return shuffle::choose(self, class, task, limit);
         }
         let mut table = self.tables.take(class);
-        if self.is_far_behind(class, &table) && self.layout_is_old() {
+        let has_bounds = matches!(table.scores, Scores::Blocks(_));
+        if has_bounds && self.is_far_behind(class, &table) && self.layout_is_old() {
             self.lay_out();
         }
         self.renew(class, &mut table);
@@ -547,9 +548,11 @@ impl<'a, 'c> Pass<'a, 'c> {
             }
             return self.scorer.key(&self.plain(class), row);
         }
-        if !self.obeys_rules(of_class, row)
-            || !feasible::fits(&self.snapshot, &of_class.demand, row)
-        {
+        let obeys_rules = || match is_alloc || of_class.has_preferences {
+            true => self.obeys_rules(of_class, row),
+            false => self.allowed(of_class)(row),
+        };
+        if !feasible::fits(&self.snapshot, &of_class.demand, row) || !obeys_rules() {
             return 0;
         }
         let base = if is_alloc || self.snapshot.is_wide {
@@ -593,19 +596,25 @@ impl<'a, 'c> Pass<'a, 'c> {
 
     /// Returns the weighted score of a row with all terms.
     fn total(&self, class: &Class, base: f64, row: usize) -> f64 {
-        let job = self.snapshot.cell.job(class.job);
-        let machine = self.snapshot.cell.machine(self.snapshot.hosts.slot(row).machine);
         let weights = &self.weights;
         let mixing = self.scorer.room(row).mixing;
         let mixing = if class.demand.is_prod { mixing.for_prod } else { mixing.for_others };
+        let without_preferences = weights.base * base + weights.mixing * mixing;
+        if !class.has_preferences {
+            // The other terms are 1. They are added in the same order, because that decides the rounding.
+            return (without_preferences + weights.locality + weights.soft + weights.spread)
+                * self.inverse_weights;
+        }
+
+        let job = self.snapshot.cell.job(class.job);
+        let machine = self.snapshot.cell.machine(self.snapshot.hosts.slot(row).machine);
         let spread = self
             .job_states
             .get(&class.job)
             .filter(|_| class.is_own)
             .map_or(1.0, |state| state.spread_term(&self.snapshot, job, row));
         let soft = feasible::soft_satisfied(&job.constraints, &machine.attributes);
-        (weights.base * base
-            + weights.mixing * mixing
+        (without_preferences
             + weights.locality * self.locality(class, row)
             + weights.soft * soft
             + weights.spread * spread)

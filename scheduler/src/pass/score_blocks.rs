@@ -233,7 +233,7 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// Returns a function that says whether the rules of a class that needs no care allow a machine:
+    /// Returns a function that says whether the rules of a class without preferences allow an open machine:
     /// different machines, hard constraints, machines to avoid.
     pub(super) fn allowed(&self, class: &Class) -> impl Fn(usize) -> bool {
         let own = class.is_own.then(|| &self.job_states[&class.job]);

@@ -54,6 +54,8 @@ pub(crate) struct ScoreCache {
     use_count: u64,
     /// Unused tables, kept so that their memory can be used again.
     spare: Vec<Scores>,
+    /// The one class that has a key for each machine although the others have bounds; see [`ScoreCache::favour`].
+    favourite: Option<ClassIndex>,
 }
 
 impl ScoreCache {
@@ -77,6 +79,7 @@ impl ScoreCache {
             by_use: BTreeMap::new(),
             use_count: 0,
             spare: Vec::new(),
+            favourite: None,
         }
     }
 
@@ -87,12 +90,36 @@ impl ScoreCache {
         }
     }
 
+    /// Gives a class a key for each machine instead of bounds, if it is newer than the last such class. That class loses its
+    /// keys and gets bounds from then on, so classes that take turns do not fill tables again and again.
+    pub(crate) fn favour(&mut self, class: ClassIndex) {
+        let is_newer = self.favourite < Some(class) && !self.kept.contains_key(&class);
+        if !(is_newer && self.by_blocks && self.count_max > 1) {
+            return;
+        }
+        if let Some((used, _)) =
+            self.favourite.replace(class).and_then(|last| self.kept.remove(&last))
+        {
+            self.by_use.remove(&used);
+        }
+    }
+
+    /// Keeps the memory of a table for another class.
+    fn recycle(&mut self, scores: Scores) {
+        if matches!(scores, Scores::Blocks(_)) == self.by_blocks {
+            self.spare.push(scores);
+        }
+    }
+
     /// Takes the table of a class out of the cache; [`ScoreCache::put_back`] returns it.
     pub(crate) fn take(&mut self, class: ClassIndex) -> ClassTable {
         match self.kept.remove(&class) {
             Some((used, table)) => {
                 self.by_use.remove(&used);
                 table
+            }
+            None if self.favourite == Some(class) => {
+                ClassTable { scores: Scores::Each(ScoreTable::default()), fresh_until: None }
             }
             None => {
                 let spare = self.spare.pop();
@@ -105,7 +132,7 @@ impl ScoreCache {
     /// Puts a table back. If it is not wanted again, its memory is free for another class at once.
     pub(crate) fn put_back(&mut self, class: ClassIndex, table: ClassTable, is_wanted: bool) {
         if !is_wanted {
-            self.spare.push(table.scores);
+            self.recycle(table.scores);
             return;
         }
         self.use_count += 1;
@@ -114,7 +141,7 @@ impl ScoreCache {
         while self.kept.len() > self.count_max {
             let (_, oldest) = self.by_use.pop_first().expect("as many as are kept");
             if let Some((_, table)) = self.kept.remove(&oldest) {
-                self.spare.push(table.scores);
+                self.recycle(table.scores);
             }
         }
     }
@@ -129,6 +156,7 @@ impl ScoreCache {
     pub(crate) fn forget_all(&mut self) {
         *self = Self {
             count_max: self.count_max,
+            favourite: self.favourite,
             spare: std::mem::take(&mut self.spare),
             ..Self::new(self.speed, self.by_blocks, 0)
         };

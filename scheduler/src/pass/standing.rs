@@ -257,12 +257,16 @@ impl<'c> Planner<'c> for Standing<'_, 'c> {
     ) -> Option<usize> {
         let pass = &mut self.pass;
         pass.trim_journals();
+        let class = pass.class_of(task);
+        // Such a class scores all machines in any case. If it keeps the keys, the other tasks of a gang score no block again.
+        if pass.class(class).is_own && pass.is_wide_for(pass.class(class)) {
+            pass.tables.favour(class);
+        }
         pass.preempts = preempts;
         let Decisions { assignments, evicted, .. } = pass.decide(&[task]);
         pass.preempts = true;
         if !preempts && assignments.is_empty() {
             // What was hopeless without victims may not be with them.
-            let class = pass.class_of(task);
             pass.hopeless[class] = None;
         }
         victims.extend(evicted.into_iter().map(|it| it.1));

@@ -31,7 +31,7 @@ enum Cause {
 /// The changes on each row.
 #[derive(Debug, Default)]
 pub(super) struct Calendar {
-    changes: BTreeMap<usize, BTreeMap<(u64, Cause, Priority), Room>>,
+    changes: Vec<BTreeMap<(u64, Cause, Priority), Room>>,
     /// For each row, the number of reservations by their beginning.
     reserved: BTreeMap<usize, BTreeMap<u64, i64>>,
 }
@@ -54,7 +54,10 @@ impl View {
 
 impl Calendar {
     fn change(&mut self, row: usize, key: (u64, Cause, Priority), by: Room) {
-        match self.changes.entry(row).or_default().entry(key) {
+        if row >= self.changes.len() {
+            self.changes.resize_with(row + 1, BTreeMap::new);
+        }
+        match self.changes[row].entry(key) {
             Entry::Vacant(entry) if by != [0; 6] => drop(entry.insert(by)),
             Entry::Vacant(_) => {}
             Entry::Occupied(mut entry) => match plus(*entry.get(), by) {
@@ -106,7 +109,7 @@ impl Calendar {
                 Cause::TaskEnds => !view.is_victim(priority),
                 Cause::ReservationEnds | Cause::ReservationBegins => priority >= view.priority,
             };
-        let mut changes = self.changes.get(&row).into_iter().flatten().filter(counts).peekable();
+        let mut changes = self.changes.get(row).into_iter().flatten().filter(counts).peekable();
         // A task that is overdue ends in the next moment.
         let (mut next_ms, mut overdue) = (Some(view.now_ms), None);
         std::iter::from_fn(move || {
