@@ -22,6 +22,7 @@
 //!   nodes it examines.
 //! - `template_cache`: makes the same decisions as the plugins without looking at every node. Tests
 //!   compare the two.
+//! - `shortage`: repeats the failure of a pod for which no node has gained room.
 //! - [`external`]: lets another scheduler decide, such as the real binary.
 //!
 //! This module knows nothing of cells. In a cell that does not come from Kubernetes, a machine becomes a node that takes
@@ -60,6 +61,7 @@ pub mod requests;
 mod room;
 pub mod sampling;
 pub mod scheduler;
+mod shortage;
 pub mod status;
 pub mod taint_toleration;
 mod template_cache;

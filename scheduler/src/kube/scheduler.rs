@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex};
+use super::cluster::{Cluster, NodeIndex, PodIndex, PodState, TemplateIndex};
 use super::default_preemption::{self, Candidate};
 use super::framework;
 use super::inter_pod_affinity;
@@ -13,6 +13,7 @@ use super::profile::{Plugin, Profile, Version};
 use super::queue::{Event, Queue, SavedPod};
 use super::room::{Rooms, VictimTables, may_hold};
 use super::sampling::feasible_limit;
+use super::shortage::Shortages;
 use super::status::{Rejection, Verdict};
 use super::template_cache::{
     Failure, Keys, NodeRow, SearchOrder, StaticsStore, TemplateCache, View,
@@ -99,6 +100,7 @@ pub struct Scheduler {
     /// Whether the scheduler stays while time passes.
     stays: bool,
     rooms: Rooms,
+    shortages: Shortages,
     potentials: Potentials,
     victims: VictimTables,
 }
@@ -126,6 +128,7 @@ impl Scheduler {
             rejected_by: BTreeSet::new(),
             stays: false,
             rooms: Rooms::default(),
+            shortages: Shortages::default(),
             potentials: Potentials::default(),
             victims: VictimTables::default(),
         }
@@ -274,6 +277,7 @@ impl Scheduler {
         // The tables of all templates contain this node as it was.
         self.statics.node_changed(node, &self.cluster);
         self.potentials.forget();
+        self.shortages = Shortages::default();
         self.spares.extend(
             std::mem::take(&mut self.caches).into_values().map(|(_, cache)| cache.into_spare()),
         );
@@ -356,6 +360,10 @@ impl Scheduler {
         extender: &mut dyn Extender,
     ) -> Outcome {
         self.attempt_count += 1;
+        if self.fails_for_shortage(pod, preempts) {
+            return Outcome::Unschedulable;
+        }
+
         let preemption = self.profile.preemption;
         self.profile.preemption = preemption.filter(|_| preempts);
         let template = self.cluster.pod(pod).template;
@@ -364,6 +372,24 @@ impl Scheduler {
         self.put_cache_back(template, cache);
         self.profile.preemption = preemption;
         outcome
+    }
+
+    /// Ends an attempt as a search of all nodes would, if the pod has no victims and still finds no room. Returns whether it did.
+    fn fails_for_shortage(&mut self, pod: PodIndex, preempts: bool) -> bool {
+        let &PodState { template, nominated, .. } = self.cluster.pod(pod);
+        let Some(rejected_by) = self.shortages.lasting(&self.profile, &self.cluster, template)
+        else {
+            return false;
+        };
+        let priority = self.cluster.templates[template].pod.priority;
+        if nominated.is_some() || preempts && self.cluster.has_below(priority) {
+            return false;
+        }
+
+        self.rejected_by.clone_from(rejected_by);
+        let node_count = self.cluster.node_count();
+        self.move_start(node_count, node_count);
+        true
     }
 
     /// Whether a pod passes all filters on a node.
@@ -408,6 +434,13 @@ impl Scheduler {
             return Outcome::Bound(node);
         }
         self.rejected_by = cache.rejected_by();
+        let is_shortage = self.profile.has_filter(Plugin::NodeResourcesFit)
+            && !cache.has_cross_node_filters()
+            && cache.statics.narrowed_to().is_none();
+        if is_shortage && self.stays && self.speed.index {
+            let template = self.cluster.pod(pod).template;
+            self.shortages.note(&self.cluster, template, self.rejected_by.clone());
+        }
         let candidates = self.candidates(cache, pod, extender.narrows());
         if candidates.is_empty() && is_like_others {
             cache.failure = Some(Failure { when, rejected_by: self.rejected_by.clone() });
