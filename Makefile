@@ -21,8 +21,10 @@ NAME_KUBE_OUTSIDE := $(if $(KUBE_OUTSIDE),@echo "also reading recordings of kube
 # The targets use the quick build, until `make build` has made the fully optimised programs.
 TUNED := $(or $(CARGO_TARGET_DIR),target)/release/.tuned
 IS_TUNED := $(filter build,$(MAKECMDGOALS))$(wildcard $(TUNED))
-BUILD := $(if $(IS_TUNED),cargo build --release --locked,scripts/quick-build.sh) -p experiments -p fauxmaster
-EXPERIMENTS := cargo run --quiet $(if $(IS_TUNED),--release) --locked -p experiments --bin experiments --
+# Only the fully optimised programs read SQLite, which is compiled from C.
+RELEASE := --release --features sqlite
+BUILD := $(if $(IS_TUNED),cargo build $(RELEASE) --locked,scripts/quick-build.sh) -p experiments -p fauxmaster
+EXPERIMENTS := cargo run --quiet $(if $(IS_TUNED),$(RELEASE)) --locked -p experiments --bin experiments --
 
 .PHONY: help
 help: ## list these targets
@@ -96,13 +98,13 @@ papers: setup ## repeat the Borg and Omega papers in their quick versions: out/b
 .PHONY: optimize
 optimize: ## prove how few machines the bundled cell's workload needs, and come close to it
 	@scripts/setup.sh optimizer
-	cargo run --release --locked -p optimizer --bin optimizer -- pareto --trace $(TRACE) \
+	cargo run $(RELEASE) --locked -p optimizer --bin optimizer -- pareto --trace $(TRACE) \
 	  --pending-allowance 0 --trials 3 --seed 1 --certificate out/optimize/certificate.json
 
 .PHONY: optimizer
 optimizer: ## build the optimizer, for `borgcfg dev up --optimize` and `optimizer replay`
 	@scripts/setup.sh optimizer
-	cargo build --release --locked -p optimizer
+	cargo build $(RELEASE) --locked -p optimizer
 
 # `borgcfg` is where cargo puts it; a user of it has it in the PATH.
 .PHONY: cell

@@ -77,6 +77,9 @@ begin() {
         trace 27 <(table time,zone,lbs/MWh '"Mar 3, 2025 9:00 AM",'{a,b},900 Average,,900) >"$2/series"
         trace 27 <(table time,Small,price 0,1,0.5 60,0,0.7) >"$2/spot"
         trace 27 <(table id,time,cpu,ram,kind,type,speed 'a,0,1,2Gi,k,t,5 it/s') >"$2/usage-and-speeds"
+        trace 29 <(table vmTypeId,machineId,core,memory,ssd 1,1,0.5,0.25,0.1) \
+            <(table vmId,tenantId,vmTypeId,priority,starttime,endtime 1,1,1,0,-1.5,2 2,1,1,1,0.5,) >"$2/azure-2020"
+        trace 30 <(echo j,i,u,Terminated,5.0,9.0) <(table j,{ps,worker},2.0,Terminated,6.0,9.0,600.0,2.0,50.0,T4) >"$2/alibaba-2020"
         ;;
     esac
 }

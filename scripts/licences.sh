@@ -2,7 +2,7 @@
 # Prints the licences of everything that programs of this project contain: its own code, the bundled
 # trace, and the libraries that are linked in, with their texts. Each different text appears once.
 #
-# usage: scripts/licences.sh PROGRAM…   names of crates
+# usage: scripts/licences.sh PROGRAM…   names of crates, one of which has the feature `sqlite`
 #
 # Fails if a library comes without a text, so that nothing is distributed without its licence.
 set -euo pipefail
@@ -11,7 +11,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # Cargo unpacks the sources of crates here.
 sources=${CARGO_HOME:-$HOME/.cargo}/registry/src
 # Lines such as `clap v4.6.1|MIT OR Apache-2.0`. Crates of this workspace show their path.
-crates=$(cargo tree --locked --edges normal,no-proc-macro --prefix none --format '{p}|{l}' "${@/#/--package=}" |
+crates=$(cargo tree --locked --features sqlite --edges normal,no-proc-macro --prefix none --format '{p}|{l}' "${@/#/--package=}" |
     grep -v -e ' (/' -e '^$' | sed 's/ (\*)$//' | LC_ALL=C sort -u)
 
 # Prints the texts that come with a crate, also those of C and C++ libraries inside it.

@@ -19,7 +19,7 @@ programs=(borgcfg borgmaster borglet borglet-init fauxmaster experiments optimiz
 binaries=(borgcfg borgmaster borglet borglet-init optimizer loadgen)
 mkdir -p "$out"
 if [[ -z ${2:-} ]]; then
-    cargo build --release --locked "${binaries[@]/#/--package=}"
+    cargo build --release --locked --features sqlite "${binaries[@]/#/--package=}"
     scripts/static-init.sh
 fi
 version=$(sed -n 's/^version *= *"\(.*\)"/\1/p' Cargo.toml | head -n 1)

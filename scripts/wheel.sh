@@ -36,7 +36,7 @@ gzip -9nc "$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html" >"$wo
 cargo_home=${CARGO_HOME:-$HOME/.cargo}
 export CARGO_ENCODED_RUSTFLAGS=--remap-path-prefix=$cargo_home=cargo$'\x1f'--remap-path-prefix=$target=target
 export CFLAGS=-ffile-prefix-map=${cargo_home@Q}=cargo CC_SHELL_ESCAPED_FLAGS=1
-(cd python && maturin build --release --strip --zig --compatibility manylinux2014 --auditwheel check \
+(cd python && maturin build --release --features sqlite --strip --zig --compatibility manylinux2014 --auditwheel check \
     --target-dir "$target" --out "$work/built")
 
 # maturin takes licences only from python/, so they are added afterwards.

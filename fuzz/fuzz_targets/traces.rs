@@ -10,7 +10,7 @@ use traces::internal::{SeriesOptions, read_carbon, read_spot_supply, read_usage}
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
-const FORMATS: [(&str, [&str; 2]); 29] = [
+const FORMATS: [(&str, [&str; 2]); 31] = [
     ("google-2011-t0:DIR", ["cell_t0_machines.csv", "cell_t0_tasks.csv"]),
     ("google-2011:DIR", ["machine_events/part-0.csv", "task_events/part-0.csv"]),
     ("openb:DIR/nodes.csv,DIR/pods.csv", ["nodes.csv", "pods.csv"]),
@@ -40,6 +40,8 @@ const FORMATS: [(&str, [&str; 2]); 29] = [
     ("jobs:DIR/jobs --catalogue DIR/table", ["table", "jobs"]),
     (BESIDE_JOBS, ["table", "unused"]),
     ("kube-history:DIR/events", ["events", "unused"]),
+    ("azure-2020:DIR --cluster 2:cpu=8,ram=8Gi,disk=1Ti,type=1", ["vmType.csv", "vm.csv"]),
+    ("alibaba-2020:DIR --cluster 2:cpu=8,gpu=2", ["pai_job_table.csv", "pai_task_table.csv"]),
 ];
 
 /// The source for which the first file is read as each kind of table beside a trace.

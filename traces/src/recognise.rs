@@ -195,6 +195,13 @@ fn look_at(paths: &[PathBuf]) -> Result<Probe, TraceError> {
         return Ok(probe);
     }
     let file = InputFile::read(path)?;
+    if let Some(start) = file.database_start(START_LENGTH) {
+        // A database begins with the statements that made its tables.
+        probe.start = String::from_utf8_lossy(&start).into_owned();
+        if ALL.iter().any(|format| (format.recognises)(&probe)) {
+            return Ok(probe);
+        }
+    }
     if file.parquet()?.is_none() {
         // An archive or a workbook gets its own advice.
         file.text()?;

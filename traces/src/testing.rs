@@ -9,7 +9,7 @@ use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 
-pub(crate) use self::files::{folder_with, gzip, utf_16, zip};
+pub(crate) use self::files::{folder_with, gzip, tar, utf_16, zip};
 
 /// Strict and lenient reading.
 pub(crate) const STRICT: ReadOptions = ReadOptions { lenient: false };

@@ -1,7 +1,9 @@
 //! The formats. A new one is a file here and a line in [`ALL`].
 
 pub(crate) mod alibaba_2018;
+mod alibaba_2020;
 pub(crate) mod azure_2017;
+mod azure_2020;
 pub(crate) mod batsim;
 mod built_in;
 pub(crate) mod dlrm;
@@ -47,8 +49,10 @@ pub(crate) const ALL: &[Format] = &[
     batsim::FORMAT,
     azure_2017::FORMAT,
     azure_2017::FORMAT_2019,
+    azure_2020::FORMAT,
     huawei::FORMAT,
     alibaba_2018::FORMAT,
+    alibaba_2020::FORMAT,
     dlrm::FORMAT,
     opendc::FORMAT,
     crate::google_2019::FORMAT,

@@ -37,6 +37,11 @@ pub(super) fn merge_cramped(
     request_of: &dyn Fn(&JobRow) -> Amounts,
     examiner: &mut Examiner,
 ) {
+    // The sum could not be divided again.
+    if !jobs.spans {
+        return;
+    }
+
     let mut gangs: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for (position, job) in jobs.rows.iter().enumerate().filter(|(_, job)| job.is_component) {
         gangs.entry(job.service).or_default().push(position);

@@ -16,7 +16,7 @@ use traces_model::error::{TraceError, one_line};
 use warnings::Note;
 
 use super::packing::Packing;
-use super::{foreign, label, unreadable, watch, workbook};
+use super::{foreign, label, tar_archive, unreadable, watch, workbook};
 
 /// First bytes of a gzip file (RFC 1952 §2.3.1).
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -126,7 +126,14 @@ impl InputFile {
     /// # Errors
     /// If the file has a format that this crate does not read.
     pub fn text(&self) -> Result<Text<'_>, TraceError> {
-        let (bytes, broken_off) = self.unpacked();
+        let (mut bytes, mut broken_off) = self.unpacked();
+        if let Some(file) = tar_archive::only_file(&bytes) {
+            if file.end > bytes.len() {
+                broken_off.get_or_insert_with(|| io::ErrorKind::UnexpectedEof.into());
+            }
+            bytes.to_mut().truncate(file.end);
+            bytes.to_mut().drain(..file.start);
+        }
         self.refuse_foreign(&bytes)?;
         if bytes.starts_with(&GZIP_MAGIC) {
             return Err(self.is("packed twice: unpack it once (`gzip -d`)"));
@@ -189,6 +196,26 @@ impl InputFile {
         match (is_inside || self.bytes.starts_with(b"PAR1")).then(|| self.unpacked()) {
             Some((_, Some(error))) => Err(self.is(&format!("damaged: {error}"))),
             unpacked => Ok(unpacked.map(|(bytes, _)| bytes.into_owned())),
+        }
+    }
+
+    /// Returns up to `length` bytes from the beginning of an SQLite database, even if it is packed; `None` if it is none.
+    pub fn database_start(&self, length: usize) -> Option<Vec<u8>> {
+        let mut start = Vec::new();
+        let mut read = |input: &mut dyn Read| input.take(length as u64).read_to_end(&mut start);
+        match Packing::of(&self.bytes) {
+            Some(_) if self.is_workbook() => return None,
+            Some(packing) => packing.read(&self.bytes, read).ok()?,
+            None => read(&mut self.bytes()).ok()?,
+        };
+        start.starts_with(foreign::SQLITE_MARK).then_some(start)
+    }
+
+    /// Returns the bytes of an SQLite database, even if it is packed; `None` if it is none.
+    pub fn database(&self) -> Result<Option<Cow<'_, [u8]>>, TraceError> {
+        match self.database_start(foreign::SQLITE_MARK.len()).map(|_| self.unpacked()) {
+            Some((_, Some(error))) => Err(self.is(&format!("damaged: {error}"))),
+            unpacked => Ok(unpacked.map(|(bytes, _)| bytes)),
         }
     }
 

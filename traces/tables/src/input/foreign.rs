@@ -10,6 +10,8 @@
 /// byte 262.
 pub(crate) const START_LENGTH: usize = 512;
 
+pub(super) const SQLITE_MARK: &[u8] = b"SQLite format 3\0";
+
 /// First bytes of each format, with what the file is and what to do about it.
 const MARKS: &[(&[u8], &str)] = &[
     (b"\xfd7zXZ\0", "an xz archive: unpack it first (`xz -d`)"),
@@ -24,7 +26,7 @@ const MARKS: &[(&[u8], &str)] = &[
     (b"FEA1", "a Feather file: write it as csv first"),
     (b"Obj\x01", "an Avro file: write it as csv first"),
     (b"\x89HDF", "an HDF5 file: write it as csv first"),
-    (b"SQLite format 3\0", "an SQLite database: write its tables as csv first"),
+    (SQLITE_MARK, "an SQLite database: write its tables as csv first"),
     (b"\xd0\xcf\x11\xe0", "an Excel workbook (.xls): save the sheet as csv"),
     (b"{\\rtf", "rich text (RTF): save it as plain text"),
     (b"%PDF", "a PDF document, not the data"),
@@ -51,7 +53,7 @@ pub(crate) fn recognise(start: &[u8]) -> Option<&'static str> {
             "a zip archive (or a workbook): unpack it first, or save the sheet as csv"
         });
     }
-    if start.get(257..262) == Some(b"ustar") {
+    if is_tar(start) {
         return Some("a tar archive: unpack it first (`tar -xf`)");
     }
     let text = start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(start).trim_ascii_start();
@@ -70,6 +72,10 @@ pub(crate) fn recognise(start: &[u8]) -> Option<&'static str> {
         }
         _ => None,
     }
+}
+
+pub(super) fn is_tar(start: &[u8]) -> bool {
+    start.get(257..262) == Some(b"ustar")
 }
 
 #[cfg(test)]

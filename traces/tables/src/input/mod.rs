@@ -9,6 +9,7 @@ mod hash;
 mod listing;
 mod packing;
 pub mod scope;
+mod tar_archive;
 pub mod watch;
 mod workbook;
 

@@ -96,7 +96,8 @@ impl<'a> Records<'a> {
         Ok(())
     }
 
-    pub(crate) fn of(file: &'a InputFile, rows: Box<dyn Rows + 'a>) -> Self {
+    /// Makes a table of rows that the caller reads from a file.
+    pub fn of(file: &'a InputFile, rows: Box<dyn Rows + 'a>) -> Self {
         Self { file, rows, stand_ins: &[], wanted: BTreeSet::new() }
     }
 
@@ -133,6 +134,11 @@ impl<'a> Records<'a> {
             }
             [..] => Err(self.place().field(name, "this column is there twice")),
         }
+    }
+
+    /// Finds a column that the table has to have.
+    pub fn required_column(&mut self, name: &str) -> Result<usize, TraceError> {
+        self.column(name)?.ok_or_else(|| self.lacks(name, ""))
     }
 
     /// Returns the file and the line of the current row.
