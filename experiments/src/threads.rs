@@ -17,6 +17,10 @@ impl Pool {
         ThreadPoolBuilder::new().num_threads(threads.map_or(0, NonZeroUsize::get)).build().map(Self)
     }
 
+    pub(crate) fn thread_count(&self) -> usize {
+        self.0.current_num_threads()
+    }
+
     /// Does work whose own parallel parts use this pool.
     pub(crate) fn install<R: Send>(&self, work: impl FnOnce() -> R + Send) -> R {
         self.0.install(work)

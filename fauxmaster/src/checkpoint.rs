@@ -20,9 +20,13 @@ use serde_json::Value;
 
 use crate::program::outputs::SavedOutputs;
 use crate::run::{Run, RunConfig};
+use crate::work::Work;
 
 /// Version of the format. The state of version 1 is converted when it is read.
 const VERSION: u32 = 2;
+
+/// The version for a trace on disk. Its state names the groups of jobs that the replay held, and numbers only their tasks.
+const STREAMED_VERSION: u32 = 3;
 
 /// The keys of the header that are not options.
 const TRACE_HASH: &str = "trace_sha256";
@@ -42,6 +46,7 @@ pub struct Checkpoint {
     /// The options of the replay, by their names.
     options: Value,
     written: Option<Instant>,
+    version: u32,
     /// How far the files of the replay were written at the pause.
     pub(crate) outputs: SavedOutputs,
 }
@@ -58,7 +63,7 @@ impl Checkpoint {
     /// Names the file, and the replay by the options that decide its result.
     #[must_use]
     pub fn new(path: PathBuf, options: Value) -> Self {
-        Self { path, options, written: None, outputs: SavedOutputs::default() }
+        Self { path, options, written: None, version: VERSION, outputs: SavedOutputs::default() }
     }
 
     /// Names the file alone: [`Checkpoint::read_of`] names the replay.
@@ -79,10 +84,16 @@ impl Checkpoint {
         Ok(self.open()?.map(|(header, _)| header.outputs))
     }
 
-    /// Does the same as [`Checkpoint::read`] for a run on the trace with this hash.
-    pub(crate) fn read_of(&mut self, run: &Run, sha256: &str) -> anyhow::Result<Option<Paused>> {
+    /// Whether the file exists, and has the state of a replay that held its whole trace.
+    pub(crate) fn numbers_all_tasks(&self) -> anyhow::Result<bool> {
+        Ok(self.open()?.is_some_and(|(header, _)| header.version != STREAMED_VERSION))
+    }
+
+    /// Does the same as [`Checkpoint::read`] for a run on this work.
+    pub(crate) fn read_of(&mut self, run: &Run, work: &Work) -> anyhow::Result<Option<Paused>> {
         self.options = key_of(run)?;
-        self.options[TRACE_HASH] = sha256.into();
+        self.options[TRACE_HASH] = work.recording.sha256.as_str().into();
+        self.version = if work.is_streamed() { STREAMED_VERSION } else { VERSION };
         self.check_writable()?;
         let Some((Header { options: stored, outputs, .. }, text)) = self.open()? else {
             return Ok(None);
@@ -138,9 +149,9 @@ impl Checkpoint {
         let header = header.and_then(|_| Ok(serde_json::from_str::<Header>(&line)?));
         let no_checkpoint = || format!("`{name}` is no checkpoint of a replay: name another file");
         let header @ Header { version, .. } = header.with_context(no_checkpoint)?;
-        if !(1..=VERSION).contains(&version) {
+        if !(1..=STREAMED_VERSION).contains(&version) {
             bail!(
-                "`{name}` has version {version} of the format, and this program reads up to {VERSION}"
+                "`{name}` has version {version} of the format, and this program reads up to {STREAMED_VERSION}"
             );
         }
         Ok(Some((header, text)))
@@ -171,7 +182,7 @@ impl Checkpoint {
             let file = BufWriter::new(File::create(&draft)?);
             let mut text = BufWriter::new(GzEncoder::new(file, Compression::fast()));
             let (options, outputs) = (self.options.clone(), self.outputs.clone());
-            let header = Header { version: VERSION, options, outputs };
+            let header = Header { version: self.version, options, outputs };
             serde_json::to_writer(&mut text, &header)?;
             text.write_all(b"\n")?;
             serde_json::to_writer(&mut text, paused)?;

@@ -192,7 +192,7 @@ impl ReplayArgs {
     }
 
     pub fn change(&self, work: &mut Work, seed: u64) {
-        self.run().change(work, seed);
+        self.run().change(work, seed).expect(crate::work::IN_MEMORY);
     }
 }
 

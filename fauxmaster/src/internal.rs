@@ -2,6 +2,7 @@
 
 pub mod interrupt;
 pub mod policy_files;
+pub mod progress;
 
 use optimizer_search::repack::Scope;
 use scheduler::{PassOptions, Policy, Snapshot, UnknownPolicy};

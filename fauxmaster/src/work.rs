@@ -2,7 +2,7 @@
 
 mod fewest;
 mod load;
-mod spooled;
+mod streamed;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,16 +15,19 @@ use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
 use replay::{Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole};
-use traces::history::{History, HistoryOptions, What};
-use traces::internal::{ExtendedTrace, TraceName};
+use traces::history::{History, HistoryOptions};
+use traces::internal::{ExtendedTrace, Holding, MachineForm, Recording, Stream, TraceName};
 use traces::speeds::WorkUnit;
-use traces::{ReadOptions, Reading, Spool, Trace};
+use traces::{ReadOptions, Reading, Trace, TraceError};
 use warnings::Warning;
 
 pub(crate) use self::fewest::is_enough;
 
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
+
+pub(crate) const IN_MEMORY: &str =
+    "the released functions read work into memory, where a change cannot fail";
 
 const NOT_DRAWN_FROM: &str = "no workload can be drawn from a Kubernetes recording";
 
@@ -36,8 +39,8 @@ pub struct Work {
     /// The name of the recording.
     name: Arc<TraceName>,
     synthetic: Option<Spec>,
-    /// The rest of a long trace, of which `recording` is the first window.
-    spool: Option<Arc<Spool>>,
+    /// The jobs of a long trace. The released functions that read work never leave them on disk.
+    stream: Option<Arc<Stream>>,
     /// The steady cell that `recording` is, with the recording that it was drawn from.
     steady: Option<(Steady, Arc<History>)>,
     until_us: u64,
@@ -53,6 +56,8 @@ pub struct Work {
     /// What every report has to say about the workload.
     pub(crate) warnings: Vec<Warning>,
     pub(crate) has_band_ratios: bool,
+    /// Whether a policy asks what jobs have used in the past.
+    pub(crate) reads_past_usage: bool,
     /// Whether reports name the offered load even if it was not set, which takes a replay of its own.
     pub(crate) measures_load: bool,
     /// The value of `--racks`.
@@ -104,7 +109,7 @@ impl Work {
             recording,
             name,
             synthetic,
-            spool: None,
+            stream: None,
             steady: None,
             until_us: u64::MAX,
             scenario: Scenario::default(),
@@ -114,6 +119,7 @@ impl Work {
             own_end_us: None,
             warnings: Vec::new(),
             has_band_ratios: false,
+            reads_past_usage: false,
             measures_load: true,
             rack_count: None,
             harm_limits: HarmLimits::default(),
@@ -134,6 +140,17 @@ impl Work {
         trace: &Arc<TraceName>,
         options: ReadOptions,
         of: HistoryOptions,
+    ) -> anyhow::Result<Self> {
+        Self::read_as(trace, options, of, MachineForm::Complete, Holding::Whole(None))
+    }
+
+    /// Does the same, with the machines and the jobs of a recorded trace in the form that the caller can use.
+    pub(crate) fn read_as(
+        trace: &Arc<TraceName>,
+        options: ReadOptions,
+        of: HistoryOptions,
+        form: MachineForm,
+        holding: Holding,
     ) -> anyhow::Result<Self> {
         // The length is that of a generated trace, and the other options are for the one that it is drawn from.
         let (name, mut reading) = (trace.without_options(), trace.options().clone());
@@ -172,7 +189,11 @@ impl Work {
             });
         }
         if !name.starts_with(Spec::PREFIX) {
-            return Self::of_recording(trace, trace.history(options, of)?, of);
+            let Recording { mut history, stream } = trace.recording(options, of, form, holding)?;
+            // The workload of `--events` may name the synthetic trace that is drawn from it.
+            let spec = history.generator.take().map(|name| name.parse()).transpose()?;
+            let until_us = if spec.is_some() { of.until_us } else { u64::MAX };
+            return Ok(Self { until_us, stream, ..Self::named(Arc::clone(trace), history, spec) });
         }
         let mut spec: Spec = name.parse()?;
         spec.from = reading.join(&spec.from);
@@ -185,36 +206,6 @@ impl Work {
         }
         let until_us = length_us.map_or(of.until_us, |us| recording.begin_us.saturating_add(us));
         Ok(Self { until_us, ..Self::named(from, recording, Some(spec)) })
-    }
-
-    /// Takes a recording, or the synthetic trace that the recording names.
-    fn of_recording(
-        name: &Arc<TraceName>,
-        mut recording: History,
-        of: HistoryOptions,
-    ) -> anyhow::Result<Self> {
-        let spec = recording.generator.take().map(|name| name.parse()).transpose()?;
-        let until_us = if spec.is_some() { of.until_us } else { u64::MAX };
-        Ok(Self { until_us, ..Self::named(Arc::clone(name), recording, spec) })
-    }
-
-    /// Does the same as [`Work::read`], but leaves a long trace on disk and a catalogue's spare machines
-    /// [bare](History::bare_rows). Such work must not be changed or paused.
-    pub(crate) fn read_in_stretches(
-        trace: &Arc<TraceName>,
-        options: ReadOptions,
-        of: HistoryOptions,
-    ) -> anyhow::Result<Self> {
-        match trace.spool(options, of)? {
-            Some((spool, first)) => Ok(Self {
-                spool: Some(Arc::new(spool)),
-                ..Self::named(Arc::clone(trace), first, None)
-            }),
-            None if is_generated(trace) || trace.options().catalogue.is_none() => {
-                Self::read_named(trace, options, of)
-            }
-            None => Self::of_recording(trace, trace.bare_history(options, of)?, of),
-        }
     }
 
     /// Lets tasks run at the speeds of a table.
@@ -274,13 +265,11 @@ impl Work {
     pub(crate) fn arrivals_end_us(&self) -> u64 {
         let end_us = self.own_end_us.unwrap_or(self.window_us().1);
         let is_list = self.name.traits().is_job_table || self.name.traits().is_job_log;
-        let is_whole = self.synthetic.is_none() && self.spool.is_none();
-        if !(is_list && is_whole && self.recording.dependencies.is_empty()) {
+        let totals = self.recording.totals();
+        if !is_list || self.synthetic.is_some() || totals.has_dependencies {
             return end_us;
         }
-        let arrivals =
-            self.recording.outside.iter().filter(|event| matches!(event.what, What::Submit(_)));
-        arrivals.map(|event| event.time_us).max().unwrap_or(0).min(end_us)
+        totals.last_submit_us.unwrap_or(0).min(end_us)
     }
 
     /// Returns the window as it is after [`Work::run_until`].
@@ -311,7 +300,14 @@ impl Work {
         self.check_recorded()?;
         self.scenario.is_recorded = true;
         self.scenario.drains = drains && !self.recording.log.starts.is_empty();
-        if let count @ 1.. = self.recording.decide_by_starts() {
+        let mut count = 0;
+        if !self.recording.log.starts.is_empty() {
+            self.change_numbered(&mut |piece| {
+                count += piece.history.decide_by_starts();
+                piece.decision_ranks.clear();
+            })?;
+        }
+        if count > 0 {
             self.warnings.push(Warning::JobsWithoutStart { count });
         }
         Ok(())
@@ -349,23 +345,41 @@ impl Work {
 
     /// Draws other jobs of the same kind, as many as arrived.
     pub fn draw_jobs(&mut self, seed: u64) {
+        self.try_draw_jobs(seed).expect(IN_MEMORY);
+    }
+
+    /// Does the same, also for work on disk. This is unstable.
+    #[doc(hidden)]
+    pub fn try_draw_jobs(&mut self, seed: u64) -> Result<(), TraceError> {
         if let Some((steady, from)) = &mut self.steady {
             steady.seed = scheduler::mix(steady.seed) ^ seed;
             self.recording = steady.history(from, self.recording.end_us);
-            return;
+            return Ok(());
         }
         match &mut self.synthetic {
             Some(spec) => spec.seed = scheduler::mix(spec.seed) ^ seed,
-            None => what_if::draw_jobs(&mut self.recording, seed),
+            None => self.change_numbered(&mut |piece| {
+                let copies = what_if::copy_for_resample(&mut piece.history, seed);
+                piece.add_copies(&copies);
+            })?,
         }
+        Ok(())
     }
 
     /// Changes the work that arrives to `factor` times as much.
     pub fn change_load(&mut self, factor: Factor, seed: u64) {
+        self.try_change_load(factor, seed).expect(IN_MEMORY);
+    }
+
+    pub(crate) fn try_change_load(&mut self, factor: Factor, seed: u64) -> Result<(), TraceError> {
         match &mut self.synthetic {
             Some(spec) => spec.load *= factor.value(),
-            None => what_if::change_load(&mut self.recording, factor, seed),
+            None => self.change_numbered(&mut |piece| {
+                let copies = what_if::copy_for_load(&mut piece.history, factor, seed);
+                piece.add_copies(&copies);
+            })?,
         }
+        Ok(())
     }
 
     /// Replays the work under a policy. With `pauses`, the observer now and then gets a state from
@@ -441,8 +455,8 @@ impl Work {
     /// Returns the work in stretches, from the beginning or from a pause.
     #[must_use]
     pub fn stretches(&self, pauses: bool, paused: Option<&Paused>) -> Box<dyn Stretches + '_> {
-        if let Some(spool) = &self.spool {
-            return Box::new(spooled::Spooled { spool, history: self.recording.clone() });
+        if let Some(stream) = &self.stream {
+            return Box::new(streamed::Streamed::new(self, stream, pauses, paused));
         }
         let Some(spec) = &self.synthetic else {
             let pause_every_us = pauses.then_some(PAUSE_EVERY_US);

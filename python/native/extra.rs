@@ -7,7 +7,7 @@ use cell::TaskId;
 use pyo3::prelude::*;
 use traces::events::TaskKey;
 use traces::history::History;
-use traces::internal::{ExtraColumn, ExtraColumns, JOB_IDS};
+use traces::internal::{ExtraColumn, ExtraColumns, is_copy};
 use warnings::Warning;
 
 use crate::judge::warn;
@@ -51,7 +51,7 @@ impl Extra {
             first_numbers: sizes
                 .scan(0, |next, size| Some(std::mem::replace(next, *next + size)))
                 .collect(),
-            has_copies: history.lives.iter().any(|life| life.key.job >= JOB_IDS),
+            has_copies: history.lives.iter().any(|life| is_copy(life.key.job)),
             read: Mutex::default(),
         })
     }

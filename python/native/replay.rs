@@ -327,7 +327,7 @@ pub(crate) fn replay(
 
 /// Reads the work, and changes it as the options ask.
 fn load(run: &Run, options: Options) -> PyResult<(Work, Options)> {
-    let mut work = run.read().map_err(wrong)?;
+    let mut work = run.read_streamed(traces::internal::Sizes::USUAL).map_err(wrong)?;
     let options = run.prepare(&mut work, options).map_err(wrong)?;
     Ok((work, options))
 }

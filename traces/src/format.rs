@@ -14,6 +14,7 @@ use traces_tables::input::{InputFile, InputHash};
 use traces_tables::rows::plain;
 
 use crate::source::Source;
+use crate::stream::{Holding, Writer};
 use crate::trace::Workload;
 
 /// What reading a trace needs, and what it finds out on the way.
@@ -29,6 +30,11 @@ pub(crate) struct Reader<'a> {
     pub(crate) bare_rows: Vec<Range<usize>>,
     /// Whether some job asks for a type of GPU, so that no machine can be left bare.
     pub(crate) has_gpu_types: bool,
+    pub(crate) holding: Holding,
+    /// Whether the trace is too long for [`Holding::Streamed`] to hold it whole.
+    pub(crate) is_long: bool,
+    /// The jobs, if the reader has not put them into its history.
+    pub(crate) stream: Option<Writer>,
 }
 
 /// How a history depends on [`HistoryOptions::follows_parents`]. Parts of a trace follow no parents, and this tells
@@ -55,7 +61,16 @@ impl<'a> Reader<'a> {
             slurm_nodes: Vec::new(),
             bare_rows: Vec::new(),
             has_gpu_types: false,
+            holding: Holding::Whole(None),
+            is_long: false,
+            stream: None,
         }
+    }
+
+    /// Notes whether the trace is long. Returns the writer for its jobs, unless they belong in the history.
+    pub(crate) fn writer_if(&mut self, is_long: bool) -> Option<Writer> {
+        self.is_long = is_long;
+        (is_long && !self.holding.is_whole()).then(|| Writer::new(self.holding.sizes()))
     }
 
     /// Reads a file, and hashes it.

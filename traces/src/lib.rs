@@ -15,6 +15,8 @@
 //!
 //! - `reading`, `source`: the name of a trace, parsed. `trace`: a cell that was read. `format`: what a format is.
 //! - `cache`: keeps what the readers make of files on disk, if a program asks for that.
+//! - `memory`: refuses what would not fit.
+//! - `stream`: the jobs of a long trace on disk, which replays take in piece by piece.
 //! - `scaled`, `part`: traces that are made of others.
 //! - `job_fields`, `machines`, `jobs`: any table of jobs, and the machines to run it on.
 //! - [`speeds`], [`series`], `usage`: tables beside a trace. `remarks`: what is said about them.
@@ -23,7 +25,9 @@
 //! - `services`, `generated`: long-running services, and seeded workloads with the statistics of published traces.
 //! - `formats`: the list of formats, and a file for each of the smaller readers.
 //! - `recognise`: finds the format of a path. `traits`: what a name says about its trace.
+//! - `parsed`: runs a reader through the cache.
 //! - `over_time`, `load`, `streamed`: read a trace as a history, as a cell, or as a stream of events.
+//!   `spool` is the released form of `stream`.
 //! - [`export`]: writes the schemas of Google's traces of 2019 and 2011.
 
 mod alibaba_2017;
@@ -42,10 +46,12 @@ mod layer_tests;
 mod load;
 mod machines;
 pub mod manifests;
+mod memory;
 mod name;
 mod openb;
 mod other_traces;
 mod over_time;
+mod parsed;
 mod part;
 mod reading;
 mod recognise;
@@ -56,6 +62,8 @@ pub mod series;
 mod services;
 mod source;
 pub mod speeds;
+mod spool;
+mod stream;
 mod streamed;
 mod swf;
 #[cfg(test)]
@@ -70,13 +78,13 @@ mod usage;
 
 pub use format::Format;
 pub use formats::FORMATS;
-pub use google_2011::Spool;
 pub use load::{load, load_manifest, moment, with_arrivals};
 pub use over_time::{can_infer_machines, history, pooled_history};
 pub use reading::Reading;
 pub use recognise::recognise;
 pub use source::is_bundled;
-pub use streamed::{follow, follow_with_kinship, spool};
+pub use spool::{Spool, spool};
+pub use streamed::{follow, follow_with_kinship};
 pub use trace::{Trace, Workload};
 pub use traces_model::doctor::{Doctor, Example, FileRows, Finding, ReadOptions};
 pub use traces_model::error::TraceError;
@@ -139,19 +147,22 @@ pub mod events {
 /// What the other crates of this workspace need. It is unstable: any release may change it.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::cache::use_cache;
+    pub use crate::cache::{take_cache_problem, use_cache};
     pub use crate::export::replay::SavedExport;
     pub use crate::export::tables_2011::{SavedTables, cut};
     pub use crate::formats::not_found::{PUBLIC_NAMES, PublicName};
     pub use crate::google_2019::settings::ExportSettings;
     pub use crate::jobs::extra_columns::keep_extra_columns;
     pub use crate::load::extended_moment;
+    pub use crate::memory::{Held, Need, REPLAY_BYTES_A_TASK};
     pub use crate::name::TraceName;
+    pub use crate::reading::MachineForm;
     pub use crate::recognise::looks_like_trace;
     pub use crate::remarks::{Remarks, own_findings};
     pub use crate::series::SeriesOptions;
     pub use crate::series::carbon::read_carbon;
     pub use crate::series::spot::read_spot_supply;
+    pub use crate::stream::{Holding, Recording, Sizes, Stream, Stretcher};
     pub use crate::streamed::{Followed, follow_until};
     pub use crate::trace::ExtendedTrace;
     pub use crate::usage::size_with_usage;
@@ -164,10 +175,12 @@ pub mod internal {
     pub use traces_model::events::RunEnd;
     pub use traces_model::extended_doctor::{ExtendedDoctor, Notes};
     pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
+    pub use traces_model::history::pieces::{Numbering, Piece, Totals, is_copy};
     pub use traces_model::keys::{JOB_IDS, original_job};
     pub use traces_model::usage::curves::UsageStep;
     pub use traces_tables::input::scope::{
         Substitute, note_input, path as input_path, with_inputs,
     };
     pub use traces_tables::mapped::TableOptions;
+    pub use traces_tables::progress;
 }

@@ -13,9 +13,11 @@ use warnings::Note;
 
 use crate::cache::{Cache, ParsedCell};
 use crate::format::Reader;
-use crate::over_time::{ONLY_TABLES, check_within, hours, whole_history};
+use crate::over_time::{ONLY_TABLES, check_within, hours};
+use crate::parsed::uncut;
 use crate::recognise::{resolve, tell_format};
 use crate::source::{Derivation, Source};
+use crate::stream::Holding;
 use crate::trace::{ExtendedTrace, Trace, Workload, finish};
 use crate::{cell_folder, formats, manifests, part, reading, scaled};
 
@@ -151,7 +153,10 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<ExtendedTrace, Tra
         return Err(named.error(format!("--columns {part}: only a replay reads that table")));
     }
     if let Some(at) = &named.reading.at {
-        return extended_moment(whole_history(named, options, HistoryOptions::default())?, at);
+        return extended_moment(
+            uncut(named, options, HistoryOptions::default(), Holding::Whole(None))?.history,
+            at,
+        );
     }
     let Some(snapshot) = format.snapshot else {
         return Err(named.error(

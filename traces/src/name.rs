@@ -8,13 +8,12 @@ use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 use traces_tables::mapped::TableOptions;
 
-use crate::google_2011::Spool;
 use crate::load::load_source;
-use crate::over_time::read_history;
+use crate::over_time::read_recording;
 use crate::reading::{MachineForm, Reading};
 use crate::recognise::{resolve, with_whole_path};
 use crate::source::Source;
-use crate::streamed::spool_source;
+use crate::stream::{Holding, Recording};
 use crate::trace::ExtendedTrace;
 use crate::traits::{Traits, source_has_rows, traits_of};
 
@@ -87,50 +86,28 @@ impl TraceName {
     /// # Errors
     /// As that does.
     pub fn history(&self, options: ReadOptions, of: HistoryOptions) -> Result<History, TraceError> {
-        read_history(self.source.clone(), options, of, MachineForm::Complete)
+        Ok(self.recording(options, of, MachineForm::Complete, Holding::Whole(None))?.history)
     }
 
-    /// Does the same as [`pooled_history`](crate::pooled_history).
+    /// Reads the trace over time.
     ///
-    /// # Errors
-    /// As that does.
-    pub fn pooled_history(
-        &self,
-        options: ReadOptions,
-        of: HistoryOptions,
-    ) -> Result<History, TraceError> {
-        read_history(self.source.clone(), options, of, MachineForm::Pooled)
-    }
-
-    /// Does the same as [`Self::history`], but leaves a catalogue's spare machines bare unless the workload needs their
-    /// attributes.
-    ///
-    /// The caller has to read attributes through [`History::machine_model`], or to call [`History::complete_machines`] first.
+    /// With [`MachineForm::Bare`], the caller has to read attributes through [`History::machine_model`], or to call
+    /// [`History::complete_machines`] first. The machines are complete anyway if the workload needs their attributes.
     ///
     /// # Errors
     /// As [`Self::history`].
-    pub fn bare_history(
+    pub fn recording(
         &self,
         options: ReadOptions,
         of: HistoryOptions,
-    ) -> Result<History, TraceError> {
-        let mut history = read_history(self.source.clone(), options, of, MachineForm::Bare)?;
-        if history.needs_attributes() {
-            history.complete_machines();
+        form: MachineForm,
+        holding: Holding,
+    ) -> Result<Recording, TraceError> {
+        let mut recording = read_recording(self.source.clone(), options, of, form, holding)?;
+        if recording.history.needs_attributes() {
+            recording.history.complete_machines();
         }
-        Ok(history)
-    }
-
-    /// Does the same as [`spool`](crate::spool()).
-    ///
-    /// # Errors
-    /// As that does.
-    pub fn spool(
-        &self,
-        options: ReadOptions,
-        of: HistoryOptions,
-    ) -> Result<Option<(Spool, History)>, TraceError> {
-        spool_source(&self.source, options, of)
+        Ok(recording)
     }
 }
 

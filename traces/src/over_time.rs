@@ -5,14 +5,15 @@ use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 
-use crate::cache::{Cache, ParsedHistory};
-use crate::format::{Format, Parents, Reader};
+use crate::format::Format;
+use crate::machines;
 use crate::machines::catalogue::Catalogue;
-use crate::machines::{self, catalogue, slurm_conf};
+use crate::parsed::uncut;
 use crate::reading::{self, MachineForm};
 use crate::recognise::{resolve, tell_format};
 use crate::source::Source;
-use crate::{formats, jobs, part};
+use crate::stream::{Holding, Recording};
+use crate::{formats, part};
 
 pub(crate) const ONLY_TABLES: &str =
     "the events of a synthetic trace can only be cut as tables: write `google-2011:DIR --tables`";
@@ -26,7 +27,14 @@ pub fn history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    read_history(Source::new(source), options, of, MachineForm::Complete)
+    Ok(read_recording(
+        Source::new(source),
+        options,
+        of,
+        MachineForm::Complete,
+        Holding::Whole(None),
+    )?
+    .history)
 }
 
 /// Does the same as [`history()`], but reads an SWF log in which only processors count as one machine, with one task
@@ -39,7 +47,8 @@ pub fn pooled_history(
     options: ReadOptions,
     of: HistoryOptions,
 ) -> Result<History, TraceError> {
-    read_history(Source::new(source), options, of, MachineForm::Pooled)
+    Ok(read_recording(Source::new(source), options, of, MachineForm::Pooled, Holding::Whole(None))?
+        .history)
 }
 
 /// Returns whether an error says that a table of jobs has no machines, and that `--cluster infer` would give it some.
@@ -48,12 +57,13 @@ pub fn can_infer_machines(error: &TraceError) -> bool {
     matches!(error, TraceError::BadSource { problem, .. } if problem.contains(machines::PROPOSAL))
 }
 
-pub(crate) fn read_history(
+pub(crate) fn read_recording(
     source: Source,
     options: ReadOptions,
     of: HistoryOptions,
     form: MachineForm,
-) -> Result<History, TraceError> {
+    holding: Holding,
+) -> Result<Recording, TraceError> {
     let source = resolve(source)?;
     let reading = &source.reading;
     // A pool has no machines that could cost anything, and power follows usage.
@@ -70,7 +80,7 @@ pub(crate) fn read_history(
     };
     let of = HistoryOptions { reads_usage: of.reads_usage || has("peak="), ..of };
     let Some(path) = &reading.catalogue else {
-        return read_window(source, options, of, form);
+        return read_window(source, options, of, form, holding);
     };
 
     let catalogue = Catalogue::read_with(path, &source.table_options(options))?;
@@ -78,26 +88,28 @@ pub(crate) fn read_history(
     let builds_machines = |format: &Format| {
         format.takes_cluster && (format.name != "openb" || !reading.cluster.is_empty())
     };
-    let mut history;
+    let mut recording;
     if formats::of(&source).is_ok_and(builds_machines) {
-        history = read_window(source, options, of, form)?;
+        recording = read_window(source, options, of, form, holding)?;
     } else {
-        history = read_window(
+        recording = read_window(
             source.with_reading(|reading| reading.catalogue = None),
             options,
             of,
             MachineForm::Complete,
+            Holding::Whole(Some("--catalogue with this format")),
         )?;
+        let history = &mut recording.history;
         let applied = if history.cell.kube.is_some() {
-            price_nodes(&catalogue.types, &mut history)
+            price_nodes(&catalogue.types, history)
         } else {
-            catalogue.replace_machines(&mut history, form)
+            catalogue.replace_machines(history, form)
         };
         applied.map_err(|problem| source.error(problem))?;
         history.source = source.given;
     }
-    catalogue.sign(&mut history);
-    Ok(history)
+    catalogue.sign(&mut recording.history);
+    Ok(recording)
 }
 
 fn read_window(
@@ -105,9 +117,10 @@ fn read_window(
     options: ReadOptions,
     of: HistoryOptions,
     form: MachineForm,
-) -> Result<History, TraceError> {
+    holding: Holding,
+) -> Result<Recording, TraceError> {
     if let Some(part) = part::Wish::read(&named) {
-        return history_of_part(&named, part?, options, of);
+        return part_over_time(&named, part?, options, of, holding);
     }
     named.reading.machine_form = form;
     let wrong = |problem: String| named.error(problem);
@@ -125,7 +138,8 @@ fn read_window(
     if length_us.is_some() && of.until_us < u64::MAX {
         return Err(named.error("--for and --until exclude each other"));
     }
-    let mut history = whole_history(&named, options, of)?;
+    let mut recording = uncut(&named, options, of, holding)?;
+    let history = &recording.history;
     if history.generator.is_some() && (length_us.is_some() || named.reading.from.is_some()) {
         return Err(named.error(ONLY_TABLES));
     }
@@ -134,89 +148,43 @@ fn read_window(
         if history.has_steps() {
             return Err(named.error("--from needs run times, and its work is in steps; --warm-up leaves a beginning out"));
         }
-        check_within("--from", from_us, &history).map_err(wrong)?;
-        history.begin_at(from_us);
-        (history.decisions, history.log.starts) = Default::default();
+        check_within("--from", from_us, history).map_err(wrong)?;
     }
-    length_us.into_iter().for_each(|us| history.end_at(from_us.saturating_add(us)));
-    history.examine(|examiner| tell_format(examiner, &named));
-    Ok(history)
-}
-
-/// Reads a history without cutting a window out of it.
-pub(crate) fn whole_history(
-    source: &Source,
-    options: ReadOptions,
-    of: HistoryOptions,
-) -> Result<History, TraceError> {
-    let read = formats::of(source)?.history.ok_or_else(|| {
-        let known = Format::all().iter().filter(|it| it.history.is_some()).map(|it| format!("`{}`", it.syntax));
-        source.error(format!(
-            "it does not say when its tasks came; these do: {}, `synthetic:DAYS`, and parts of them such as \
-             `part:200:google-2011-4h`",
-            known.collect::<Vec<_>>().join(", ")
-        ))
-    })?;
-    let parse = || {
-        let mut reader = Reader::new(source, options, of);
-        let slurm = slurm_conf::read(&mut reader)?;
-        let mut history = read(&mut reader)?;
-        history.log.bare_rows = reader.bare_rows.as_slice().into();
-        catalogue::keep_spare_out(&mut history);
-        slurm_conf::tell_unused_nodes(&mut reader);
-        // The workload of `--events` brings the settings that it was written with.
-        history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
-        history.set_doctor(reader.examiner.finish());
-        history.sha256 = reader.hash.finish();
-        Ok(ParsedHistory {
-            extra_columns: std::mem::take(&mut history.log.extra_columns),
-            history,
-            parents: reader.parents,
-            bare_rows: reader.bare_rows,
-        })
-    };
-    let has_extra_columns = jobs::extra_columns::are_kept();
-    let shared = format!(
-        "{has_extra_columns} any parents {:?}",
-        HistoryOptions { follows_parents: true, ..of }
-    );
-    let as_asked = format!("{has_extra_columns} {of:?}");
-    let variant_of = |parsed: &ParsedHistory| match parsed.parents {
-        Parents::AsAsked => as_asked.clone(),
-        Parents::None | Parents::Followed(_) => shared.clone(),
-    };
-    let cache = Cache::of(source, options)?;
-    let cached = cache.get(&shared).or_else(|| cache.get(&as_asked));
-    let ParsedHistory { mut history, parents, bare_rows, extra_columns } =
-        cached.map_or_else(|| cache.fill(parse, variant_of), Ok)?;
-    history.log.bare_rows = bare_rows.into();
-    history.log.extra_columns = extra_columns;
-    if let (Parents::Followed(of_children), false) = (parents, of.follows_parents) {
-        history.forget_parents(of_children);
+    if named.reading.from.is_some() || length_us.is_some() {
+        recording = recording.change(&mut |mut piece| {
+            if named.reading.from.is_some() {
+                piece.begin_at(from_us);
+            }
+            length_us.into_iter().for_each(|us| piece.history.end_at(from_us.saturating_add(us)));
+            piece
+        })?;
     }
-    source.given.clone_into(&mut history.source);
-    Ok(history)
+    recording.history.examine(|examiner| tell_format(examiner, &named));
+    Ok(recording)
 }
 
 /// Reads what happened from outside in a part of a trace.
-fn history_of_part(
+fn part_over_time(
     source: &Source,
     part: part::Wish<'_>,
     options: ReadOptions,
     of: HistoryOptions,
-) -> Result<History, TraceError> {
+    holding: Holding,
+) -> Result<Recording, TraceError> {
     let of = HistoryOptions { follows_parents: false, ..of };
-    let whole = read_history(part.of.clone(), options, of, MachineForm::Complete)?;
-    if whole.generator.is_some() {
+    // A part may fit the memory although the whole does not.
+    let of_whole = Holding::Streamed(holding.sizes());
+    let whole = read_recording(part.of.clone(), options, of, MachineForm::Complete, of_whole)?;
+    if whole.history.generator.is_some() {
         return Err(source.error(ONLY_TABLES));
     }
-    if whole.cell.kube.is_some() {
+    if whole.history.cell.kube.is_some() {
         return Err(source.error("a Kubernetes cluster cannot be divided"));
     }
-    part.check(source, &whole.cell.machines)?;
-    let mut drawn = part::draw_over_time(whole, part.machine_count, part.seed);
-    source.given.clone_into(&mut drawn.source);
-    Ok(drawn)
+    part.check(source, &whole.history.cell.machines)?;
+    let mut drawn = part::draw_over_time(whole, part.machine_count, part.seed)?;
+    source.given.clone_into(&mut drawn.history.source);
+    drawn.held_as(holding)
 }
 
 pub(crate) fn hours(time_us: u64) -> String {

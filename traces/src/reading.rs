@@ -35,7 +35,7 @@ pub struct Reading {
 
 /// How a history stores its machines. A reader uses the complete form where another one does not apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum MachineForm {
+pub enum MachineForm {
     /// Each machine is a row with all its attributes.
     #[default]
     Complete,

@@ -1,4 +1,4 @@
-//! Readings of Google's tables whose events are too many to be held in memory. The cache keeps them as files.
+//! Google's tables as a stream of events, which the cache keeps as a file.
 
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -8,19 +8,16 @@ use traces_model::error::TraceError;
 use traces_model::events::Event;
 use traces_model::examiner::Examiner;
 use traces_model::extended_doctor::ExtendedDoctor;
-use traces_model::history::{History, HistoryOptions};
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
 use traces_tables::input::{InputHash, unreadable};
-use warnings::Note;
 
 use crate::cache::{Cache, Files};
-use crate::format::Reader;
 use crate::formats;
 use crate::google_2011::stored::{self, EventWriter};
-use crate::google_2011::{self, Spool, Spooled, Tables};
+use crate::google_2011::{self, Tables};
 use crate::source::Source;
-use crate::traits::{source_has_rows, traits_of};
+use crate::traits::source_has_rows;
 
 /// What a stream of events leaves.
 #[derive(Debug)]
@@ -114,59 +111,6 @@ pub fn follow_until(
         cache.fill(|| Ok(()), |()| too_many(room))?;
     }
     Ok(followed(value))
-}
-
-/// Reads a `google-2011:DIR` of more than a day into temporary files. Returns these with the history of the first window,
-/// which has the report on the whole; `None` for any other trace, which [`history()`](crate::history()) reads.
-///
-/// # Errors
-/// As [`history()`](crate::history()).
-pub fn spool(
-    source: &str,
-    options: ReadOptions,
-    of: HistoryOptions,
-) -> Result<Option<(Spool, History)>, TraceError> {
-    spool_source(&Source::new(source), options, of)
-}
-
-/// Does the work of [`spool`] for a name that is parsed.
-pub(crate) fn spool_source(
-    named: &Source,
-    options: ReadOptions,
-    of: HistoryOptions,
-) -> Result<Option<(Spool, History)>, TraceError> {
-    if named.format != "google-2011"
-        || !source_has_rows(named)
-        || traits_of(named).has_workload_file
-    {
-        return Ok(None);
-    }
-    spool_tables(named, options, of)
-}
-
-fn spool_tables(
-    source: &Source,
-    options: ReadOptions,
-    of: HistoryOptions,
-) -> Result<Option<(Spool, History)>, TraceError> {
-    let tables = Tables::of(source, &mut Examiner::new(options))?;
-    let Some(last_us) = Spooled::last_us(&tables, of) else { return Ok(None) };
-    let parse = || {
-        let mut reader = Reader::new(source, options, of);
-        // Once more, so that the cache sees which parts there are.
-        let tables = Tables::of(source, &mut reader.examiner)?;
-        let (spooled, files) = Spooled::read(&tables, &mut reader, last_us)?;
-        reader.examiner.tell(&source.name, Note::Stretches);
-        Ok(((spooled, reader.examiner.finish(), reader.hash.finish()), files))
-    };
-    let (cache, variant) = (Cache::of(source, options)?, format!("spool {of:?}"));
-    let cached = cache.get_with_files(&variant);
-    let ((spooled, doctor, sha256), files) =
-        cached.map_or_else(|| cache.fill_with_files(parse, |_, _| Some(variant)), Ok)?;
-    let (spool, mut first) = Spool::new(spooled, files, &source.given)?;
-    first.set_doctor(doctor);
-    first.sha256 = sha256;
-    Ok(Some((spool, first)))
 }
 
 /// Returns the tables of a trace that says where its tasks ran.

@@ -271,6 +271,7 @@ struct VerifyCommand {
 pub fn main() -> ExitCode {
     let _protection = user_files::Protection::begin();
     ::traces::internal::use_cache();
+    fauxmaster::internal::progress::show_as("experiments");
     ::terminal::run_with("experiments", &help::LAYOUT, |cli: Cli| {
         interrupt::listen().context("cannot listen for ctrl-c")?;
         run(cli.command).map(exit_code)

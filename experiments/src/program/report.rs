@@ -282,7 +282,7 @@ pub(crate) fn run_replays(
 ) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let writer = Writer::begin(out, *threads)?;
-    let work = plan.shared().read()?;
+    let work = plan.shared().read_streamed(traces::internal::Sizes::USUAL)?;
     // The folder may hold the inputs that are now known.
     folder::check(out)?;
     let mut notes = detail.notes(&traces::internal::own_findings(&work.recording));

@@ -169,7 +169,7 @@ impl ReplayPlan {
             let (mut work, count) = (work.clone(), options.len());
             let options = Vec::from_iter(options.iter().map(|it| Options { seed, ..it.clone() }));
             if draw > 0 {
-                work.draw_jobs(seed);
+                work.try_draw_jobs(seed)?;
             }
             self.at(run, load).prepare_for(&mut work, &options)?;
             let name = |options: &Options| match (self.queues.len(), count) {
@@ -337,7 +337,7 @@ impl Repeatable for Replays<Work> {
 
     fn load(flags: ReplayDesign) -> anyhow::Result<Self> {
         let plan = ReplayPlan::of_design(flags).context(STORED_FLAGS)?;
-        Ok(Self { work: plan.shared().read()?, plan })
+        Ok(Self { work: plan.shared().read_streamed(traces::internal::Sizes::USUAL)?, plan })
     }
 
     fn doctor(&mut self) -> &mut Doctor {
@@ -378,6 +378,10 @@ impl<W: Borrow<Work> + Sync> Replays<W> {
         let parts =
             workloads.map(|(load, draw)| Part::Policies(load, draw)).chain([Part::Recorded]);
         let parts: Vec<Part> = parts.chain(design.explore.then_some(Part::Explore)).collect();
+        if !runner.delegates() {
+            let replay_count = (parts.len() - 1) * design.policies.len() * self.plan.queues.len();
+            self.work.borrow().check_memory(runner.pool.thread_count().min(replay_count))?;
+        }
         let mut outcomes = runner.outcomes(self, &parts, progress)?;
         for Replayed { report, .. } in outcomes.iter_mut().flat_map(|it| &mut it.0) {
             // JSON has only the latter.

@@ -187,7 +187,7 @@ impl ReplayTrace {
             } else {
                 history.cell.machines.len()
             },
-            task_count: history.lives.len(),
+            task_count: usize::try_from(history.totals().task_count).unwrap_or(usize::MAX),
             row_count: history.doctor.row_count(),
             doctor: history.doctor.findings.iter().map(Finding::of).collect(),
         }

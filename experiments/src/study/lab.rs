@@ -245,11 +245,18 @@ impl<'h> Lab<'h> {
     fn input(&self, setup: &Setup) -> anyhow::Result<Arc<Input>> {
         let reading = Arc::clone(lock(&self.inputs).entry(setup.input_key()).or_default());
         let read = || {
-            let input = setup.read().map_err(|error| format!("{error:#}"))?;
+            let input = setup.read_streamed().map_err(|error| format!("{error:#}"))?;
             self.tell_once(&self.notes(&input));
             Ok(Arc::new(input))
         };
         reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
+    }
+
+    /// Checks that the memory holds so many runs at a time, on each trace that has been read.
+    pub(super) fn check_memory(&self, run_count: usize) -> anyhow::Result<()> {
+        let readings = lock(&self.inputs);
+        let mut inputs = readings.values().filter_map(|reading| reading.get()?.as_ref().ok());
+        inputs.try_for_each(|input| input.check_memory(run_count))
     }
 
     fn tell_once(&self, notes: &[String]) {

@@ -288,6 +288,9 @@ fn run_from(
         return Ok(status);
     }
     let runner = Runner::new(host.threads(args.threads), Some(folder))?;
+    if !runner.delegates() {
+        lab.check_memory(runner.pool.thread_count().min(missing.len()))?;
+    }
     let ran = runner.run(&jobs, &|it| host.progress(it), |at| match &jobs[at].what {
         What::Configuration(request, seed) => Record::of(&lab, request, *seed),
         What::Part(_) => unreachable!("a plan has configurations"),

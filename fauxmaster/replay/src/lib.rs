@@ -85,7 +85,7 @@ pub use watch::{SampledCell, Watch};
 pub mod internal {
     pub use crate::both::Both;
     pub use crate::engine::baseline::replay_with_baseline;
-    pub use crate::engine::stretches::try_replay;
+    pub use crate::engine::stretches::{KnownStretch, try_replay};
     pub use crate::failure::Failure;
     pub use crate::fewest::{HarmLimits, clearly_fewer};
     pub use crate::metrics::packing::PackedCell;

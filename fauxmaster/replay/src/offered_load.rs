@@ -10,7 +10,6 @@ use traces_model::history::{History, Outside, What};
 use warnings::Warning;
 
 use crate::draw::Draw;
-use crate::groups::task_of;
 use crate::report::ratio;
 use crate::{
     NeverRan, Options, Report, Scenario, Start, Stretches, Unbalanced, Watch, replay_scenario,
@@ -111,7 +110,17 @@ impl Overload {
 /// # Errors
 /// As [`crate::replay`].
 pub fn measure(work: &mut dyn Stretches, options: &Options) -> Result<OfferedLoad, Unbalanced> {
-    Ok(unhindered(work, options, &mut ())?.offered_load.expect("such a replay measures it"))
+    measure_watched(work, options, &mut ())
+}
+
+/// Does the same with an observer. This is unstable.
+#[doc(hidden)]
+pub fn measure_watched(
+    work: &mut dyn Stretches,
+    options: &Options,
+    watch: &mut dyn Watch,
+) -> Result<OfferedLoad, Unbalanced> {
+    Ok(unhindered(work, options, watch)?.offered_load.expect("such a replay measures it"))
 }
 
 /// Makes that replay.
@@ -143,53 +152,81 @@ pub fn of_job_log(
     accounting: Accounting,
     never_ran: NeverRan,
 ) -> Option<OfferedLoad> {
-    let mut arrived_us = vec![history.begin_us; history.lives.len()];
-    let mut last_us = None;
-    for Outside { time_us, what } in &history.outside {
-        if let What::Submit(task) = *what {
-            (arrived_us[task as usize], last_us) = (*time_us, Some(*time_us));
+    let mut demand = LogDemand::default();
+    demand.add(history, accounting, never_ran);
+    demand.offered_load(history)
+}
+
+/// The demand of a job log if nobody waits. This is unstable.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct LogDemand {
+    /// The integrals of CPU, memory and GPU.
+    work: [i128; 3],
+    changes: BTreeMap<u64, [i128; 3]>,
+}
+
+impl LogDemand {
+    /// Adds the jobs of a history, or of a piece of it.
+    pub fn add(&mut self, history: &History, accounting: Accounting, never_ran: NeverRan) {
+        let mut arrived_us = vec![history.begin_us; history.lives.len()];
+        for Outside { time_us, what } in &history.outside {
+            if let What::Submit(task) = *what {
+                arrived_us[task as usize] = *time_us;
+            }
+        }
+        let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
+        let runs =
+            tasks.zip(arrived_us).filter_map(|((((id, _, task), life), arrives), from_us)| {
+                let is_spare =
+                    history.profile(id.job).task_counts.is_some_and(|it| id.position >= it[1]);
+                let is_offered = arrives
+                    && !is_spare
+                    && (life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran);
+                let us = life.duration_us(&history.acts).filter(|_| is_offered)?;
+                let charge = accounting.charge(task);
+                Some((
+                    from_us,
+                    us,
+                    [charge.cpu.0, charge.ram.0, charge.gpu.total().0].map(i128::from),
+                ))
+            });
+        for (from_us, us, amounts) in runs {
+            for (time_us, sign) in [(from_us, 1), (from_us.saturating_add(us), -1)] {
+                let change = self.changes.entry(time_us).or_default();
+                (0..3).for_each(|at| change[at] += sign * amounts[at]);
+            }
+            (0..3).for_each(|at| self.work[at] += i128::from(us) * amounts[at]);
         }
     }
-    let span_us = last_us? - history.begin_us;
-    let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
-    let runs = tasks.zip(arrived_us).filter_map(|((((id, _, task), life), arrives), from_us)| {
-        let is_spare = history.profile(id.job).task_counts.is_some_and(|it| id.position >= it[1]);
-        let is_offered = arrives
-            && !is_spare
-            && (life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran);
-        let us = life.duration_us(&history.acts).filter(|_| is_offered)?;
-        let charge = accounting.charge(task);
-        Some((from_us, us, [charge.cpu.0, charge.ram.0, charge.gpu.total().0].map(i128::from)))
-    });
-    let (mut work, mut changes) = ([0_i128; 3], BTreeMap::<u64, [i128; 3]>::new());
-    for (from_us, us, amounts) in runs {
-        for (time_us, sign) in [(from_us, 1), (from_us.saturating_add(us), -1)] {
-            let change = changes.entry(time_us).or_default();
-            (0..3).for_each(|at| change[at] += sign * amounts[at]);
+
+    /// Returns what [`of_job_log`] does, once all jobs of the history have been added.
+    #[must_use]
+    pub fn offered_load(self, history: &History) -> Option<OfferedLoad> {
+        let Self { work, changes } = self;
+        let span_us = history.totals().last_submit_us? - history.begin_us;
+        let sizes =
+            history.cell.machines.iter().filter(|it| !it.terms().is_spare).map(|it| &it.capacity);
+        let capacity = sizes
+            .map(|it| [it.cpu.0, it.ram.0, u64::from(it.gpu_count) * 1000])
+            .fold([0_u64; 3], |a, b| [0, 1, 2].map(|at| a[at].saturating_add(b[at])));
+        let (mut overload, mut demand, mut since_us) = (Overload::default(), [0; 5], 0);
+        for (time_us, change) in changes {
+            overload.add(
+                time_us - since_us,
+                demand.map(|it| u64::try_from(it).unwrap_or(u64::MAX)),
+                capacity,
+            );
+            (0..3).for_each(|at| demand[at] += change[at]);
+            since_us = time_us;
         }
-        (0..3).for_each(|at| work[at] += i128::from(us) * amounts[at]);
+        let mean = |at: usize| match capacity.get(at) {
+            Some(&all @ 1..) => work[at] as f64 / (all as f64 * span_us as f64),
+            Some(0) | None => -1.0,
+        };
+        (span_us > 0 && capacity != [0; 3])
+            .then(|| OfferedLoad::of(std::array::from_fn(mean), &overload))
     }
-    let sizes =
-        history.cell.machines.iter().filter(|it| !it.terms().is_spare).map(|it| &it.capacity);
-    let capacity = sizes
-        .map(|it| [it.cpu.0, it.ram.0, u64::from(it.gpu_count) * 1000])
-        .fold([0_u64; 3], |a, b| [0, 1, 2].map(|at| a[at].saturating_add(b[at])));
-    let (mut overload, mut demand, mut since_us) = (Overload::default(), [0; 5], 0);
-    for (time_us, change) in changes {
-        overload.add(
-            time_us - since_us,
-            demand.map(|it| u64::try_from(it).unwrap_or(u64::MAX)),
-            capacity,
-        );
-        (0..3).for_each(|at| demand[at] += change[at]);
-        since_us = time_us;
-    }
-    let mean = |at: usize| match capacity.get(at) {
-        Some(&all @ 1..) => work[at] as f64 / (all as f64 * span_us as f64),
-        Some(0) | None => -1.0,
-    };
-    (span_us > 0 && capacity != [0; 3])
-        .then(|| OfferedLoad::of(std::array::from_fn(mean), &overload))
 }
 
 /// Multiplies the times between arrivals. A kill keeps its distance from its task's arrival, and the
@@ -199,12 +236,13 @@ pub fn scale_arrivals(history: &mut History, factor: f64) {
     history.log.starts = Default::default();
     let begin_us = history.begin_us;
     let scaled = |us: u64| begin_us + ((us - begin_us) as f64 * factor).round() as u64;
-    let (mut arrived_us, mut last_us) = (vec![None; history.lives.len()], begin_us);
+    let (mut arrived_us, last_us) =
+        (vec![None; history.lives.len()], history.totals().last_submit_us.unwrap_or(begin_us));
     for Outside { time_us, what } in &mut history.outside {
         if let What::Submit(task) = *what {
-            (arrived_us[task as usize], last_us) = (Some(*time_us), *time_us);
+            arrived_us[task as usize] = Some(*time_us);
         }
-        let from_us = task_of(*what).and_then(|it| arrived_us[it as usize]).unwrap_or(*time_us);
+        let from_us = what.task().and_then(|it| arrived_us[it as usize]).unwrap_or(*time_us);
         *time_us = scaled(from_us) + (*time_us - from_us);
     }
     history.end_us = scaled(last_us) + (history.end_us - last_us);

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 
 use cell::{Band, Cell, Constraint, DomainKind, MachineId, Predicate, Spread, Strength};
 use scheduler::{UsageRatio, mix};
+use traces_model::history::pieces::Copied;
 use traces_model::history::{Arrival, History, Outside, TaskNumber, What};
 use traces_model::keys::TaskKey;
 pub(crate) use traces_model::keys::{JOB_IDS, original_job};
 
 use crate::draw::Draw;
-use crate::groups::{groups, small, task_of};
+use crate::groups::{groups, small};
 
 /// Attribute that says to which cell a machine belongs.
 const CELL: &str = "cell";
@@ -52,10 +53,16 @@ impl Factor {
 /// Changes the work that arrives to `factor` times as much. Whole jobs are drawn; copies arrive at
 /// other times than their originals.
 pub fn change_load(history: &mut History, factor: Factor, seed: u64) {
+    copy_for_load(history, factor, seed);
+}
+
+/// Does the same, also to a piece of a history. Returns the tasks that it has added. This is unstable.
+#[doc(hidden)]
+pub fn copy_for_load(history: &mut History, factor: Factor, seed: u64) -> Vec<Copied> {
     let draw = Draw::new(seed, 1);
     let (begin_us, window_us) = (history.begin_us, history.end_us - history.begin_us + 1);
     let anywhen = |salt, _| begin_us + draw.below(salt, window_us);
-    arrive(history, &anywhen, &|group| draw.times(u64::from(group), factor));
+    arrive(history, &anywhen, &|group| draw.times(group, factor))
 }
 
 /// Number of time blocks in a bootstrap resample. Our choice: short enough to keep the profile of the
@@ -67,19 +74,25 @@ const BLOCK_COUNT: u64 = 16;
 /// A copy arrives within the time block of its original. At any other time it would bias the load: a
 /// job that the end of the trace cut off is endless, and an earlier copy would run for much longer.
 pub fn draw_jobs(history: &mut History, seed: u64) {
+    copy_for_resample(history, seed);
+}
+
+/// Does the same, also to a piece of a history. Returns the tasks that it has added. This is unstable.
+#[doc(hidden)]
+pub fn copy_for_resample(history: &mut History, seed: u64) -> Vec<Copied> {
     let draw = Draw::new(seed, 4);
     let begin_us = history.begin_us;
-    let last = history.outside.iter().rfind(|it| matches!(it.what, What::Submit(_)));
-    let block_us = (last.map_or(0, |it| it.time_us - begin_us) + 1).div_ceil(BLOCK_COUNT);
+    let block_us =
+        (history.totals().last_submit_us.map_or(0, |us| us - begin_us) + 1).div_ceil(BLOCK_COUNT);
     let nearby = |salt, us: u64| us - (us - begin_us) % block_us + draw.below(salt, block_us);
-    arrive(history, &nearby, &|group| draw.poisson(u64::from(group)));
+    arrive(history, &nearby, &|group| draw.poisson(group))
 }
 
 /// Draws the arrival of a copy, from a salt and the arrival of its original.
 type When<'a> = &'a dyn Fn(u64, u64) -> u64;
 
-/// Lets each group of jobs arrive as often as `times` says.
-fn arrive(history: &mut History, when: When<'_>, wanted: &dyn Fn(TaskNumber) -> u64) {
+/// Lets each group of jobs arrive as often as `wanted` says for the number that its first task has in the whole trace.
+fn arrive(history: &mut History, when: When<'_>, wanted: &dyn Fn(u64) -> u64) -> Vec<Copied> {
     history.log.starts = Default::default();
     let group_of = groups(history);
     // Tasks that are there at the beginning stay as they are.
@@ -97,30 +110,38 @@ fn arrive(history: &mut History, when: When<'_>, wanted: &dyn Fn(TaskNumber) -> 
             *is_fixed |= !is_batch;
         }
     }
-    let times = |group: TaskNumber| match is_fixed[group as usize] {
-        true => 1,
-        false => wanted(group),
+    let draw = |(task, &group): (TaskNumber, &TaskNumber)| match task == group
+        && !is_fixed[group as usize]
+    {
+        true => wanted(history.number_in_whole(group)),
+        false => 1,
     };
+    let drawn: Vec<u64> = (0..).zip(&group_of).map(draw).collect();
+    let times = |group: TaskNumber| drawn[group as usize];
     let copies = group_of.iter().map(|&group| times(group)).max().unwrap_or(0);
     let original_count = history.outside.len();
     // Copies of copies need ids of their own.
-    let stride = history.lives.iter().map(|life| life.key.job / JOB_IDS + 1).max().unwrap_or(1);
-    for copy in 1..copies {
-        add_copy(history, &group_of, original_count, copy * stride, when, &|group| {
-            times(group) > copy
-        });
+    let stride = history.totals().last_copy + 1;
+    let mut copied = Vec::new();
+    for round in 1..copies {
+        let originals =
+            add_copy(history, &group_of, original_count, round * stride, when, &|group| {
+                times(group) > round
+            });
+        copied.extend(originals.map(|original| Copied { original, round }));
     }
     let mut index = 0;
     history.outside.retain(|outside| {
         index += 1;
-        let task = task_of(outside.what).filter(|_| index <= original_count);
+        let task = outside.what.task().filter(|_| index <= original_count);
         task.is_none_or(|task| times(group_of[task as usize]) > 0)
     });
     history.outside.sort_unstable();
     history.renumber();
+    copied
 }
 
-/// Adds the copies with this number of all wanted groups.
+/// Adds the copies with this number of all wanted groups. Returns the tasks that it has copied, ascending.
 fn add_copy(
     history: &mut History,
     group_of: &[TaskNumber],
@@ -128,7 +149,7 @@ fn add_copy(
     copy: u64,
     when: When<'_>,
     is_wanted: &dyn Fn(TaskNumber) -> bool,
-) {
+) -> impl Iterator<Item = TaskNumber> + use<> {
     let mut number_of: BTreeMap<TaskNumber, TaskNumber> = BTreeMap::new();
     let mut next = small(history.lives.len());
     let mut first = 0;
@@ -184,7 +205,7 @@ fn add_copy(
     let mut moved: BTreeMap<TaskNumber, (u64, u64)> = BTreeMap::new();
     for index in 0..original_count {
         let Outside { time_us, what } = history.outside[index];
-        let Some(task) = task_of(what) else { continue };
+        let Some(task) = what.task() else { continue };
         let group = group_of[task as usize];
         let what = match what {
             What::Kill(task) => copied(task).map(What::Kill),
@@ -194,7 +215,7 @@ fn add_copy(
         };
         let Some(what) = what else { continue };
         let (from_us, to_us) = *moved.entry(group).or_insert_with(|| {
-            let salt = u64::from(group) | copy << 32;
+            let salt = history.number_in_whole(group) | copy << 32;
             (time_us, when(salt, time_us))
         });
         let time_us = to_us + (time_us - from_us);
@@ -214,6 +235,7 @@ fn add_copy(
             history.outside.push(Outside { time_us, what });
         }
     }
+    number_of.into_keys()
 }
 
 /// Lets every job of several tasks prefer the machines that have the fewest of them.
@@ -262,12 +284,14 @@ pub fn split_into_cells(history: &mut History, cell_count: u64, seed: u64) {
     let group_of = groups(history);
     let mut first = 0;
     for job in 0..history.cell.jobs.len() {
+        let Some(group) = group_of.get(first).map(|&group| history.number_in_whole(group)) else {
+            break;
+        };
         let job = &mut history.cell.jobs[job];
-        let Some(&group) = group_of.get(first) else { break };
         first += job.tasks.len();
         job.constraints.push(Constraint {
             attribute: CELL.to_owned(),
-            predicate: Predicate::Equal(draw.below(u64::from(group), cell_count).to_string()),
+            predicate: Predicate::Equal(draw.below(group, cell_count).to_string()),
             strength: Strength::Hard,
         });
     }

@@ -125,6 +125,15 @@ impl Input {
         }
     }
 
+    /// Checks that the memory holds so many runs at a time. This is unstable.
+    #[doc(hidden)]
+    pub fn check_memory(&self, run_count: usize) -> anyhow::Result<()> {
+        match &self.0 {
+            Read::History(work) => Ok(work.check_memory(run_count)?),
+            Read::Moment(_) => Ok(()),
+        }
+    }
+
     /// Whether resamples are independent replications of a model, and not bootstrap resamples.
     #[must_use]
     pub fn is_generated(&self) -> bool {
@@ -257,9 +266,19 @@ impl Setup {
     /// # Errors
     /// If it cannot be read.
     pub fn read(&self) -> anyhow::Result<Input> {
+        self.read_with(Run::read)
+    }
+
+    /// Does the same, but may leave a long trace [on disk](Run::read_streamed). This is unstable.
+    #[doc(hidden)]
+    pub fn read_streamed(&self) -> anyhow::Result<Input> {
+        self.read_with(|run| run.read_streamed(traces::internal::Sizes::USUAL))
+    }
+
+    fn read_with(&self, read: impl Fn(&Run) -> anyhow::Result<Work>) -> anyhow::Result<Input> {
         Ok(Input(match &self.shape {
             Shape::Replay(run) => {
-                let mut work = run.read()?;
+                let mut work = read(run)?;
                 work.measures_load = false;
                 Read::History(Box::new(work))
             }
@@ -365,7 +384,7 @@ impl Setup {
         let (Some((run, share)), Read::History(work)) = (share, &input.0) else {
             return afresh(&mut |custom, watch| self.run(input, seed, custom, watch));
         };
-        let (mut work, mut options) = (self.drawn(work, seed), Vec::new());
+        let (mut work, mut options) = (self.drawn(work, seed)?, Vec::new());
         afresh(&mut |custom, _| {
             options.push(run.options(custom)?);
             Ok(Measured::default())
@@ -401,12 +420,12 @@ impl Setup {
         Ok(best)
     }
 
-    fn drawn(&self, work: &Work, seed: u64) -> Work {
+    fn drawn(&self, work: &Work, seed: u64) -> anyhow::Result<Work> {
         let mut work = work.clone();
         if self.resamples {
-            work.draw_jobs(seed);
+            work.try_draw_jobs(seed)?;
         }
-        work
+        Ok(work)
     }
 
     /// Does the same as [`Setup::run`] by the recorded decisions of a real kube-scheduler, and checks each.
@@ -444,7 +463,7 @@ impl Setup {
         let drawn = |trace: &Trace| self.resamples.then(|| resample(trace, seed));
         match (&self.shape, &input.0) {
             (Shape::Replay(run), Read::History(work)) => {
-                let (run, mut work) = (run.with_seed(seed), self.drawn(work, seed));
+                let (run, mut work) = (run.with_seed(seed), self.drawn(work, seed)?);
                 let options = run.prepare(&mut work, run.options(custom)?)?;
                 let report = work.try_replay(&options, watch, false, None)?;
                 Ok(measure_replay(&report, &work, &options, watch))

@@ -70,7 +70,7 @@ impl Setup {
         let measured = match (&self.shape, &input.0) {
             (Shape::Replay(run), Read::History(work)) => {
                 let run = run.with_seed(seed);
-                let mut work = self.drawn(work, seed);
+                let mut work = self.drawn(work, seed)?;
                 let mut options = run.options(custom)?;
                 if let Some(share) = run.fewest_machines {
                     run.prepare_for(&mut work, std::slice::from_ref(&options))?;

@@ -188,6 +188,7 @@ const NAME: &str = "fauxmaster";
 pub fn main() -> ExitCode {
     let _protection = user_files::Protection::begin();
     traces::internal::use_cache();
+    crate::internal::progress::show_as(NAME);
     terminal::run_with(NAME, &help::LAYOUT, |cli: Cli| run(cli.command))
 }
 

@@ -20,7 +20,7 @@ use terminal::grouped;
 use traces::ReadOptions;
 use traces::events::{Happened, TaskKey};
 use traces::history::History;
-use traces::internal::RunEnd;
+use traces::internal::{RunEnd, Sizes};
 use traces::recorded::Recorded;
 use traces::sample::Sample;
 use warnings::Warning;
@@ -34,6 +34,7 @@ use crate::cli::{complain, json, say};
 use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed};
 use crate::focus::Focus;
 use crate::internal::policy_files;
+use crate::internal::progress::Display;
 use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
 use crate::notes::NoteCode;
@@ -94,7 +95,11 @@ fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<
 }
 
 /// Finds the policy, and reads the workload for it.
-fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
+fn prepare(
+    args: &Arguments,
+    run: &Run,
+    checkpoint: Option<&Checkpoint>,
+) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
     let saves = args.checkpoint.is_some();
     ensure!(
         !saves || !policy_files::is_named(run.policy_name()),
@@ -104,8 +109,13 @@ fn prepare(args: &Arguments, run: &Run) -> anyhow::Result<(Work, Options, Option
     let options = run.options(real.as_ref().map(RealScheduler::policy))?;
     run.exclude_for(&options, saves.then_some(Feature::Checkpoint))?;
     run.exclude_for(&options, args.outputs.events.is_some().then_some(Feature::Events))?;
-    let writes = args.outputs.writes_trace() || saves;
-    let mut work = if writes { run.read()? } else { run.read_in_segments()? };
+    let mut work = match checkpoint {
+        _ if args.outputs.writes_trace() => run.read_whole("--events or --export")?,
+        Some(checkpoint) if checkpoint.numbers_all_tasks()? => run.read_whole("this checkpoint")?,
+        Some(_) => run.read_streamed(Sizes::USUAL)?,
+        None => run.read_for_one_replay()?,
+    };
+    let _display = Display::begin("preparing the workload");
     let options = run.prepare(&mut work, options)?;
     Ok((work, options, real))
 }
@@ -120,17 +130,17 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
     let run = resolve(args, checkpoint.as_ref())?;
     outputs.describe(&run)?;
-    let (work, replay_options, real) = prepare(args, &run)?;
+    let (work, replay_options, real) = prepare(args, &run, checkpoint.as_ref())?;
     let record = real.as_ref().and_then(RealScheduler::record_path);
     let check_outputs = || user_files::check_outputs(args.output_paths().chain(record));
     check_outputs()?;
     let detail = args.detail.detail(args.json);
-    let opening = opening_notes(args, &run, &work.recording);
+    let opening = opening_notes(args, &run, &work);
     for line in &opening {
         terminal::note(NAME, line);
     }
     let paused = match &mut checkpoint {
-        Some(checkpoint) => checkpoint.read_of(&run, &work.recording.sha256)?,
+        Some(checkpoint) => checkpoint.read_of(&run, &work)?,
         None => None,
     };
     let is_resumed = paused.is_some();
@@ -229,18 +239,19 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
 }
 
 /// Returns what is said about the trace before the replay starts.
-fn opening_notes(args: &Arguments, run: &Run, history: &History) -> Vec<String> {
+fn opening_notes(args: &Arguments, run: &Run, work: &Work) -> Vec<String> {
     let mut lines = Vec::new();
     if !args.quiet {
-        lines = args.detail.detail(args.json).notes(&traces::internal::own_findings(history));
+        lines =
+            args.detail.detail(args.json).notes(&traces::internal::own_findings(&work.recording));
     }
-    if let Some(usage) = history.usage.as_ref().filter(|usage| !usage.has_curves()) {
+    if let Some(task_count) = work.usage_task_count() {
         let table = if run.trace_name().traits().is_google_2011 {
             "the table `task_usage`"
         } else {
             "the trace"
         };
-        lines.push(format!("{table} says what {} tasks use", grouped(usage.task_count())));
+        lines.push(format!("{table} says what {} tasks use", grouped(task_count)));
     }
     lines
 }

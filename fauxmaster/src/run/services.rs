@@ -38,7 +38,7 @@ impl RunConfig {
         })
     }
 
-    /// Whether an option about services or usage needs the whole trace in memory, with each of its machines.
+    /// Whether an option about services or usage reads the attributes of each machine.
     pub(super) fn has_service_options(&self) -> bool {
         self.operations().changes_cell()
             || self.outages().is_some()
@@ -88,7 +88,7 @@ impl Run {
                 history.log.profiles.values().any(|profile| profile.task_counts.is_some());
             ensure!(
                 self.trace_name.traits().is_job_table
-                    && history.dependencies.is_empty()
+                    && !history.totals().has_dependencies
                     && !is_elastic
                     && self.speeds.is_empty(),
                 "--redeploy needs a job table without dependencies, elastic jobs and --speeds"
@@ -99,17 +99,18 @@ impl Run {
 
     /// Gives the workload its deployments, and the cell its operators' configuration.
     pub(super) fn operate(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
-        let history = &mut work.recording;
         if self.operations().changes_cell() {
-            let services: Vec<JobId> = services(history).collect();
+            let history = &work.recording;
             if self.spread_services
-                && services.iter().all(|&job| history.cell.job(job).tasks.len() < 2)
+                && services(history).all(|job| history.cell.job(job).tasks.len() < 2)
             {
-                work.warnings.push(Warning::NothingToSpread {
-                    is_beside_gangs: history.gangs && !services.is_empty(),
-                });
+                let is_beside_gangs = history.gangs && services(history).next().is_some();
+                work.warnings.push(Warning::NothingToSpread { is_beside_gangs });
             }
-            self.operations().apply(&mut history.cell, &services);
+            work.change_history(&mut |history| {
+                let services: Vec<JobId> = services(history).collect();
+                self.operations().apply(&mut history.cell, &services);
+            })?;
             work.rack_count = self.racks;
         }
         for options in policies
@@ -120,6 +121,7 @@ impl Run {
         }
 
         if let Some(mean) = self.redeploy {
+            let history = &mut work.recording;
             if services(history).next().is_none() {
                 work.warnings.push(Warning::NothingToRedeploy);
             }

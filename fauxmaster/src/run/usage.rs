@@ -1,5 +1,7 @@
 //! `--usage`, `--right-size` and the limits on harm in a search.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context, ensure};
 use replay::internal::{HarmLimits, right_size, tasks_without_usage};
 use replay::steady::Steady;
@@ -60,17 +62,37 @@ impl Run {
     }
 
     pub(super) fn warn_of_missing_usage(&self, work: &mut Work) {
-        let history = &work.recording;
         let is_modelled = self.models_usage() || self.autoscaling().is_some();
-        let usage = history.usage.as_ref().or(work.scenario.usage_for_metrics.as_ref());
-        if let Some(usage) = usage.filter(|usage| usage.has_curves() || !is_modelled)
-            && let tasks @ [first, ..] = &*tasks_without_usage(history, usage)
+        let for_metrics = work.scenario.usage_for_metrics.as_ref();
+        if work
+            .recording
+            .usage
+            .as_ref()
+            .or(for_metrics)
+            .is_none_or(|usage| is_modelled && !usage.has_curves())
         {
-            work.warnings.push(Warning::TasksWithoutUsage {
-                count: tasks.len(),
-                first: history.cell.task_name(*first).to_string(),
-            });
+            return;
         }
+        let (mut count, mut first_by_place) = (0, BTreeMap::new());
+        work.each_placed(&mut |history, place_of| {
+            let tasks = history
+                .usage
+                .as_ref()
+                .or(for_metrics)
+                .map(|usage| tasks_without_usage(history, usage));
+            let tasks = tasks.unwrap_or_default();
+            count += tasks.len();
+            first_by_place.extend(
+                tasks
+                    .first()
+                    .map(|&task| (place_of(task), history.cell.task_name(task).to_string())),
+            );
+        });
+        work.warnings.extend(
+            first_by_place
+                .pop_first()
+                .map(|(_, first)| Warning::TasksWithoutUsage { count, first }),
+        );
     }
 
     /// Reads the own usage of a small trace for the metrics alone. It changes no decision and not the trace's hash, and a

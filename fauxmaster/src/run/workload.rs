@@ -1,13 +1,11 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
-use std::sync::Arc;
-
 use anyhow::Context;
 use replay::internal::{Replayed, draw_priorities};
 use replay::{Options, Watch, what_if};
-use traces::ReadOptions;
 use traces::history::{HistoryOptions, What};
-use traces::internal::TableOptions;
+use traces::internal::{Holding, MachineForm, Sizes, TableOptions};
+use traces::{ReadOptions, TraceError};
 use warnings::Warning;
 
 use super::Run;
@@ -17,6 +15,7 @@ use super::resolve::names_google;
 use super::values::{FactorArg, TimeArg};
 use crate::args::AccountingName;
 use crate::internal::policy_files;
+use crate::internal::progress::Display;
 use crate::kube::real;
 use crate::work::Work;
 
@@ -26,21 +25,25 @@ impl Run {
     /// # Errors
     /// If it cannot be read.
     pub fn read(&self) -> anyhow::Result<Work> {
-        let (options, of) = (ReadOptions { lenient: self.lenient }, self.history_options());
-        match self.pools() {
-            true => {
-                let history = self.trace_name.pooled_history(options, of)?;
-                Ok(Work::named(Arc::clone(&self.trace_name), history, None))
-            }
-            false => {
-                self.add_usage(self.add_speeds(Work::read_named(&self.trace_name, options, of)?)?)
-            }
-        }
+        self.read_as(MachineForm::Complete, Holding::Whole(None))
     }
 
-    /// Does the same for one replay that neither saves its state nor writes its workload, and leaves a long trace on disk
-    /// unless an option needs it whole.
-    pub(crate) fn read_in_segments(&self) -> anyhow::Result<Work> {
+    /// Does the same for something that needs the whole trace, which an error about memory names.
+    pub(crate) fn read_whole(&self, cause: &'static str) -> anyhow::Result<Work> {
+        self.read_as(MachineForm::Complete, Holding::Whole(Some(cause)))
+    }
+
+    /// Does the same, but leaves a long trace on disk unless an option needs it whole. This is unstable.
+    ///
+    /// The tasks then have other numbers in each stretch of a replay.
+    #[doc(hidden)]
+    pub fn read_streamed(&self, sizes: Sizes) -> anyhow::Result<Work> {
+        self.read_as(MachineForm::Complete, Holding::Streamed(sizes))
+    }
+
+    /// Does the same for one replay that neither saves its state nor writes its workload. A catalogue's spare machines stay
+    /// [bare](traces::history::History::bare_rows) unless an option changes the workload.
+    pub(crate) fn read_for_one_replay(&self) -> anyhow::Result<Work> {
         let changes = self.load.is_some()
             || self.cells.is_some()
             || self.machines_fail.is_some()
@@ -51,11 +54,64 @@ impl Run {
             || !self.band_ratio.is_empty()
             || self.fewest_machines.is_some()
             || !self.offered_load.is_empty();
-        if changes || self.pools() || self.autoscaling().is_some() || self.is_recorded() {
-            return self.read();
+        let is_complete = changes || self.autoscaling().is_some() || self.is_recorded();
+        self.read_as(
+            if is_complete { MachineForm::Complete } else { MachineForm::Bare },
+            Holding::Streamed(Sizes::USUAL),
+        )
+    }
+
+    fn read_as(&self, form: MachineForm, holding: Holding) -> anyhow::Result<Work> {
+        let (options, of) = (ReadOptions { lenient: self.lenient }, self.history_options());
+        let holding = self
+            .option_that_needs_all_jobs()
+            .map_or(holding, |option| Holding::Whole(Some(option)));
+        let _display = Display::begin("reading the trace");
+        if self.pools() {
+            return Work::read_as(&self.trace_name, options, of, MachineForm::Pooled, holding);
         }
-        let options = ReadOptions { lenient: self.lenient };
-        self.add_usage(Work::read_in_stretches(&self.trace_name, options, self.history_options())?)
+        self.add_usage(self.add_speeds(Work::read_as(
+            &self.trace_name,
+            options,
+            of,
+            form,
+            holding,
+        )?)?)
+    }
+
+    /// Returns an option that needs the whole trace in memory, if the run has one.
+    fn option_that_needs_all_jobs(&self) -> Option<&'static str> {
+        let options = [
+            self.fewest_machines.and(Some("--fewest-machines")),
+            self.has_speeds().then_some("--speeds"),
+            self.autoscaling().and(Some("--scale or --auto-limits")),
+            self.right_size.and(Some("--right-size")),
+            self.redeploy.and(Some("--redeploy")),
+            self.usage_file().and(Some("--usage FILE")),
+        ];
+        options.into_iter().flatten().next()
+    }
+
+    /// Reads all jobs into memory if an option or a policy needs them, and checks that a replay fits.
+    fn hold_if_needed(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
+        let needs_all = |Options { policy, .. }: &&Options| {
+            // A hook may keep the ids of tasks, and a real kube-scheduler does.
+            policy.is_own() || real::is_named(policy.name()) || policy.abilities().reads_workload
+        };
+        work.reads_past_usage =
+            policies.iter().any(|options| options.policy.abilities().reads_services);
+        let of_policy = policies
+            .iter()
+            .find(needs_all)
+            .map(|options| format!("the policy {}", options.policy.name()));
+        let splits_jobs = self.schedulers.is_some() && !work.recording.log.terms.is_empty();
+        let of_option = self
+            .option_that_needs_all_jobs()
+            .or(splits_jobs.then_some("--schedulers on an export"));
+        if let Some(cause) = of_option.or(of_policy.as_deref()) {
+            work.hold_whole(cause)?;
+        }
+        Ok(work.check_memory(1)?)
     }
 
     /// Returns a text that is the same for runs that [read](Run::read) the same.
@@ -170,8 +226,9 @@ impl Run {
             work.recording.complete_machines();
         }
         self.check_for(work, policies)?;
+        self.hold_if_needed(work, policies)?;
         self.warn(work, first);
-        self.change(work, first.seed);
+        self.change(work, first.seed)?;
         self.open_pools(work, policies)?;
         self.operate(work, policies)?;
         self.right_size(work);
@@ -184,14 +241,15 @@ impl Run {
             work.recording.split_beside_gangs();
         }
         if self.spread {
-            what_if::spread_jobs(&mut work.recording.cell);
+            work.change_history(&mut |history| what_if::spread_jobs(&mut history.cell))?;
         }
         if !self.band_ratio.is_empty() {
             work.has_band_ratios = true;
             let own = |band| self.band_ratio.iter().find(|it| it.band == band);
-            what_if::reserve_by_band(&mut work.recording.cell, &|it| {
-                own(it).map_or(self.ratio(), |it| it.ratio)
-            });
+            let ratio_of = |band| own(band).map_or(self.ratio(), |it| it.ratio);
+            work.change_history(&mut |history| {
+                what_if::reserve_by_band(&mut history.cell, &ratio_of)
+            })?;
         }
         if let Some(FactorArg(load)) = self.offered_load.first() {
             work.set_offered_load(load.value(), first).context("--offered-load")?;
@@ -239,18 +297,21 @@ impl Run {
     }
 
     /// Changes the load, the priorities, the failures and the number of cells.
-    pub(crate) fn change(&self, work: &mut Work, seed: u64) {
+    pub(crate) fn change(&self, work: &mut Work, seed: u64) -> Result<(), TraceError> {
         if let Some(FactorArg(factor)) = self.load {
-            work.change_load(factor, seed);
+            work.try_change_load(factor, seed)?;
         }
         if let Some(shares) = &self.draw_priorities {
-            draw_priorities(&mut work.recording, &shares.0, seed);
+            work.change_history(&mut |history| draw_priorities(history, &shares.0, seed))?;
         }
         if let Some(FactorArg(factor)) = self.machines_fail {
             what_if::change_failures(&mut work.recording, factor, seed);
         }
         if let Some(cell_count) = self.cells.filter(|&count| count > 1) {
-            what_if::split_into_cells(&mut work.recording, cell_count, seed);
+            work.change_numbered(&mut |piece| {
+                what_if::split_into_cells(&mut piece.history, cell_count, seed)
+            })?;
         }
+        Ok(())
     }
 }

@@ -1,9 +1,10 @@
 //! Measures and sets the offered load of a workload.
 
 use anyhow::{Context, ensure};
-use replay::offered_load::{self, OfferedLoad};
-use replay::{Options, Start, Unbalanced};
-use traces::history::Arrival;
+use replay::offered_load::{self, LogDemand, OfferedLoad};
+use replay::{Options, Start, Unbalanced, Watch};
+use traces::TraceError;
+use traces::internal::progress::{Step, Total};
 
 use super::Work;
 
@@ -23,6 +24,18 @@ pub(super) fn follows_usage(options: &Options) -> bool {
 pub(super) struct FixedCell {
     machine_count: usize,
     seed: u64,
+}
+
+/// Counts the simulated time as progress.
+struct Passing {
+    step: Step,
+    begin_us: u64,
+}
+
+impl Watch for Passing {
+    fn passes(&mut self, time_us: u64) {
+        self.step.set(time_us.saturating_sub(self.begin_us));
+    }
 }
 
 impl Work {
@@ -49,17 +62,34 @@ impl Work {
     pub fn offered_load(&self, options: &Options) -> Result<OfferedLoad, Unbalanced> {
         match self.load_of_job_log(options) {
             Some(load) => Ok(load),
-            None => offered_load::measure(self.stretches(false, None).as_mut(), options),
+            None => {
+                let (begin_us, end_us) = self.window_us();
+                let step = Step::begin(
+                    "measuring the offered load",
+                    Total::Known(end_us.saturating_sub(begin_us)),
+                );
+                offered_load::measure_watched(
+                    self.stretches(false, None).as_mut(),
+                    options,
+                    &mut Passing { step, begin_us },
+                )
+            }
         }
     }
 
     pub(crate) fn is_job_log(&self) -> bool {
-        self.recording.gangs && self.synthetic.is_none() && self.spool.is_none()
+        self.recording.gangs && self.synthetic.is_none()
     }
 
     fn load_of_job_log(&self, options: &Options) -> Option<OfferedLoad> {
-        let log = self.is_job_log().then_some(&self.recording)?;
-        offered_load::of_job_log(log, options.accounting, options.never_ran)
+        if !self.is_job_log() {
+            return None;
+        }
+        let mut demand = LogDemand::default();
+        self.each_history(&mut |history| {
+            demand.add(history, options.accounting, options.never_ran)
+        });
+        demand.offered_load(&self.recording)
     }
 
     /// Measures the offered load for the reports of these policies. That of a synthetic trace is left
@@ -90,11 +120,21 @@ impl Work {
 
     /// Checks that replays with this start can have other machines.
     pub(crate) fn check_resizable(&self, start: Start) -> anyhow::Result<()> {
-        let has_initial = self.recording.lives.iter().any(|it| it.arrival == Arrival::AtBeginning);
         ensure!(
-            start == Start::Empty || !has_initial,
+            start == Start::Empty || !self.recording.totals().has_initial_tasks,
             "it removes or clones machines, so it needs --start empty"
         );
+        Ok(())
+    }
+
+    fn resize_cell(&mut self, count: usize, seed: u64) -> Result<(), TraceError> {
+        let totals = self.recording.totals();
+        // No other job names a machine.
+        if totals.has_initial_tasks || totals.has_decisions() {
+            return self
+                .change_history(&mut |history| offered_load::resize_cell(history, count, seed));
+        }
+        offered_load::resize_cell(&mut self.recording, count, seed);
         Ok(())
     }
 
@@ -109,21 +149,22 @@ impl Work {
         if self.is_job_log() {
             let load = self.load_of_job_log(options).filter(|load| load.value > 0.0);
             let load = load.context("the log needs work that arrives at different times")?;
-            offered_load::scale_arrivals(&mut self.recording, load.value / wanted);
-            return Ok(());
+            return Ok(self.change_history(&mut |log| {
+                offered_load::scale_arrivals(log, load.value / wanted)
+            })?);
         }
         if let Some(FixedCell { machine_count, seed }) = self.fixed_cell {
-            offered_load::resize_cell(&mut self.recording, machine_count, seed);
+            self.resize_cell(machine_count, seed)?;
             self.even_out_racks();
             return Ok(());
         }
-        let whole = self.recording.clone();
-        let mut tried = vec![(offered_load::machine_count(&whole), self.offered_load(options)?)];
+        let whole = self.clone();
+        let mut tried =
+            vec![(offered_load::machine_count(&whole.recording), self.offered_load(options)?)];
         ensure!(tried[0].1.value > 0.0, "nothing runs in the trace");
         let resized = |count| {
-            let mut history = whole.clone();
-            offered_load::resize_cell(&mut history, count, options.seed);
-            history
+            let mut work = whole.clone();
+            work.resize_cell(count, options.seed).map(|()| work)
         };
         while let Some(&(count, load)) = tried.last().filter(|_| tried.len() <= TRIES_MAX) {
             let count = (count as f64 * load.value / wanted).round().max(1.0);
@@ -131,13 +172,13 @@ impl Work {
             if tried.iter().any(|it| it.0 == count as usize) {
                 break;
             }
-            self.recording = resized(count as usize);
+            *self = resized(count as usize)?;
             tried.push((count as usize, self.offered_load(options)?));
         }
         let error = |it: &(usize, OfferedLoad)| (it.1.value - wanted).abs();
         let (count, load) =
             tried.into_iter().min_by(|a, b| error(a).total_cmp(&error(b))).expect("one was tried");
-        self.recording = resized(count);
+        *self = resized(count)?;
         self.even_out_racks();
         self.loads.insert(follows_usage(options), load);
         Ok(())

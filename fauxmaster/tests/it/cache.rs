@@ -117,8 +117,7 @@ fn tables_that_are_streamed_are_parsed_once_too() {
         assert_eq!(lab.uncached(line), first, "{line}");
         first
     });
-    assert!(before[0].1.contains("in stretches"));
-    assert_eq!(lab.entries().len(), 3, "the last time, the spool and the events");
+    assert_eq!(lab.entries().len(), 2, "the jobs and the events");
     fs::write(lab.path("days/task_events/part-1.csv"), job(31, 33, 3)).unwrap();
     for (line, before) in lines.into_iter().zip(before) {
         assert_ne!(lab.run(line), before, "{line}");

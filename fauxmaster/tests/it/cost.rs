@@ -401,8 +401,14 @@ fn a_bare_history_can_be_completed() {
             format!("{} --catalogue {}", site.trace, site.folder.path().join(catalogue).display());
         let complete = traces::history(&source, Default::default(), Default::default()).unwrap();
         let mut bare = traces::internal::TraceName::new(&source)
-            .bare_history(Default::default(), Default::default())
-            .unwrap();
+            .recording(
+                Default::default(),
+                Default::default(),
+                traces::internal::MachineForm::Bare,
+                traces::internal::Holding::Whole(None),
+            )
+            .unwrap()
+            .history;
         assert_eq!(bare.machine_models().count(), model_count);
         assert_eq!(bare.absent, complete.absent);
         for (row, machine) in complete.cell.machines.iter().enumerate() {

@@ -336,14 +336,14 @@ fn a_replay_and_a_cell_file_export_as_traces() {
 }
 
 #[test]
-fn a_trace_of_days_is_replayed_in_stretches_to_the_result_of_the_whole() {
+fn tables_of_days_that_are_read_in_pieces_give_the_result_of_the_whole() {
     let folder = TempDir::new().unwrap();
     json(folder.path(), "replay --trace synthetic:1.2,from=part:12:google-2011-4h --events events");
     let line = "replay --trace 'google-2011:events --tables' --accounting limits --start empty";
-    assert!(run(folder.path(), &format!("{line} --until 25h")).2.contains("in stretches"));
-    for scheduler in ["--policy nomad-binpack", "--policy kube-default", "--queue conservative"] {
-        let [stretched, whole] =
-            ["", "--load 1"].map(|more| json(folder.path(), &format!("{line} {scheduler} {more}")));
+    let schedulers = ["--policy nomad-binpack", "--policy kube-default", "--queue conservative"];
+    for (number, scheduler) in schedulers.into_iter().enumerate() {
+        let [stretched, whole] = ["", &format!("--events whole-{number}")]
+            .map(|more| json(folder.path(), &format!("{line} {scheduler} {more}")));
         assert!(whole["tasks"]["ended"].as_u64() > Some(500));
         assert!(whole["tasks"]["waiting"].as_u64() > Some(0), "the cell is full");
         for key in ["tasks", "bands", "allocation", "metrics", "end_s"] {

@@ -48,5 +48,6 @@ mod slurm;
 mod slurm_inputs;
 mod small;
 mod speeds;
+mod streaming;
 mod tables;
 mod usage;

@@ -2,6 +2,7 @@
 
 use super::{Base, Policy, Weighs};
 use crate::pass::Examine;
+use crate::peers::Peer;
 use crate::stage::Preemption;
 
 /// The system whose policy it is, as reports name it.
@@ -43,6 +44,8 @@ pub struct Abilities {
     pub reads_services: bool,
     /// It chooses between waiting, moving and evicting by what tasks stand to lose, if the owner of the cell tells it.
     pub weighs_losses: bool,
+    /// It reads all tasks of the cell, also those that have not arrived.
+    pub reads_workload: bool,
     /// Its system.
     pub system: System,
 }
@@ -63,6 +66,7 @@ impl Policy {
         let parts = if let Base::Own(own) = &self.base { own.parts() } else { None };
         Abilities {
             learns,
+            reads_workload: matches!(self.base, Base::Peer(Peer::Fgd(_))),
             weighs_losses: self.weighs != Weighs::Nothing
                 && self.preemption == Preemption::Policy
                 && self.victims().is_none(),

@@ -86,6 +86,7 @@ const READERS: &[&str] = &[
     "fauxmaster/src/measure/mod.rs",
     "fauxmaster/src/pack.rs",
     "traces/src/cache/folder.rs",
+    "traces/src/memory.rs",
     // `borgcfg login` writes only to its configuration folder.
     "borgcfg/src/command/members.rs",
 ];

@@ -2,7 +2,7 @@
 //!
 //! In: machines, and jobs with their arrival and what their tasks do when they run, in any order.
 //! Out: a history that begins when the first job arrives. Logs of batch systems and pod lists tell
-//! no more about a task than this.
+//! no more about a task than this. A reader of a long trace takes the jobs out in [pieces](Submissions::take_piece).
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
@@ -11,7 +11,10 @@ use cell::{
     Band, Cell, CowVec, Job, JobKind, Machine, MachineId, Priority, Resources, Task, UserId,
 };
 
+use serde::{Deserialize, Serialize};
+
 use crate::error::TraceError;
+use crate::history::pieces::{Fold, Piece, fold_sizes};
 use crate::history::{
     Act, ActEnd, Arrival, History, HistoryOptions, Life, Outside, TaskNumber, What,
 };
@@ -20,9 +23,6 @@ use crate::keys::{TaskKey, small};
 /// Maximum number of tasks in a history. Our own limit: four times the largest trace that we know,
 /// so that a slip of the pen is an error and does not fill the memory.
 pub const TASK_COUNT_MAX: u64 = 50_000_000;
-
-/// Less than the memory that a replay takes for each task.
-const TASK_BYTES_MIN: usize = 400;
 
 /// Most tasks of a job that shares them with equal jobs, and most lists that are kept for that. Our choices.
 const SHARED_TASKS_MAX: usize = 8;
@@ -33,7 +33,7 @@ pub const NEVER_STARTED: &str =
     "jobs that never started, held back unless you add --never-ran offer";
 
 /// Behaviour of a job's tasks when they run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Run {
     /// Tasks run for this long and end.
     Ends {
@@ -75,6 +75,14 @@ pub fn job_of_alike(
     }
 }
 
+/// Adds so many equal tasks to the folded tasks of a job, whose real tasks `task_count` counts.
+pub fn push_folded(tasks: &mut Vec<Task>, task_count: &mut u32, limit: Resources, count: u32) {
+    for size in fold_sizes(count) {
+        tasks.push(Task::new(*task_count, limit));
+        *task_count += size;
+    }
+}
+
 /// A job's way through the recording.
 #[derive(Clone, Copy, Debug)]
 pub struct Submission {
@@ -99,6 +107,8 @@ pub struct Submissions {
     pub cell: Cell,
     until_us: u64,
     lives: Vec<Life>,
+    /// The number of equal tasks for which each life stands.
+    fold_sizes: Vec<u32>,
     acts: Vec<Act>,
     outside: Vec<Outside>,
     absent: Vec<MachineId>,
@@ -110,6 +120,10 @@ pub struct Submissions {
     shared: foldhash::HashMap<[u64; 4], CowVec<Task>>,
     /// Run lengths of the jobs that finished, by band.
     finished: [Vec<u64>; Band::ALL.len()],
+    /// Whether `finished` has the jobs that are still to be added too.
+    foresees: bool,
+    /// The CPU or the memory of all tasks in the pieces that were taken, whichever is more for each.
+    taken_amount: u64,
     /// Tasks whose run length is unknown, by job.
     unmeasured: Vec<(Range<usize>, Band)>,
     /// Earliest arrival of a job that is read, and of one that comes too late to be read.
@@ -125,6 +139,7 @@ impl Submissions {
             cell: Cell::default(),
             until_us: options.until_us,
             lives: Vec::new(),
+            fold_sizes: Vec::new(),
             acts: Vec::new(),
             outside: Vec::new(),
             absent: Vec::new(),
@@ -132,6 +147,8 @@ impl Submissions {
             highest: None,
             shared: Default::default(),
             finished: Default::default(),
+            foresees: false,
+            taken_amount: 0,
             unmeasured: Vec::new(),
             first_us: None,
             first_late_us: None,
@@ -192,35 +209,50 @@ impl Submissions {
         self.cell.jobs.push(job);
     }
 
-    /// Makes room for so many more tasks. The error says that a replay of them would run out of memory.
-    pub fn reserve(&mut self, task_count: u64) -> Result<(), String> {
-        let count = usize::try_from(task_count).unwrap_or(usize::MAX);
-        // Address space alone is asked for, and given back.
-        let mut trial: Vec<[u8; TASK_BYTES_MIN]> = Vec::new();
-        if trial.try_reserve_exact(count).is_err() {
-            return Err(format!(
-                "its {task_count} tasks need more memory than there is: end the replay earlier"
-            ));
+    /// Announces a job that will be added. A reader that takes pieces has to announce all jobs first, because a task
+    /// without a run time gets the median of the whole trace.
+    pub fn foresee(&mut self, priority: Priority, run: Run) {
+        self.foresees = true;
+        if let Run::Ends { work_us, end: ActEnd::Finish } = run {
+            self.finished[priority.band() as usize].push(work_us);
         }
-        drop(std::hint::black_box(trial));
-        self.lives.reserve_exact(count);
-        self.outside.reserve_exact(count);
-        Ok(())
     }
 
     /// Adds the lives of tasks that the caller adds to the cell. Returns the number of the first.
     pub fn add_tasks(&mut self, count: usize, priority: Priority, of: Submission) -> TaskNumber {
+        self.add_folds(std::iter::repeat_n(1, count), priority, of)
+    }
+
+    /// Adds a job of equal tasks, of which `job` has the first. Returns the number of that task among the folded ones.
+    pub fn add_folded(&mut self, mut job: Job, task_count: u32, of: Submission) -> TaskNumber {
+        let mut tasks = Vec::new();
+        push_folded(&mut tasks, &mut 0, job.tasks[0].limit, task_count);
+        job.tasks = tasks.into();
+        let first = self.add_folds(fold_sizes(task_count), job.priority, of);
+        self.push_job(job);
+        first
+    }
+
+    /// Does the same as [`Submissions::add_tasks`] for tasks that each stand for so many equal ones.
+    pub fn add_folds(
+        &mut self,
+        sizes: impl Iterator<Item = u32>,
+        priority: Priority,
+        of: Submission,
+    ) -> TaskNumber {
         let Submission { number, at_us, arrival, run, killed_us, last_us } = of;
         self.first_us = Some(self.first_us.map_or(at_us, |first| first.min(at_us)));
         self.last_us = self.last_us.max(last_us).max(at_us);
         let first = self.lives.len();
+        self.fold_sizes.extend(sizes);
+        let count = self.fold_sizes.len() - first;
         // All tasks of the job share one act.
         let first_act = small(self.acts.len());
         let band = priority.band();
         match run {
             Run::Ends { work_us, end } => {
                 self.acts.push(Act { work_us, end, back_after_us: None });
-                if end == ActEnd::Finish {
+                if end == ActEnd::Finish && !self.foresees {
                     self.finished[band as usize].push(work_us);
                 }
             }
@@ -236,8 +268,9 @@ impl Submissions {
             }
             _ => {
                 if self.task_counts.is_empty() {
+                    let folds = self.lives.iter().zip(&self.fold_sizes);
                     self.task_counts
-                        .extend(self.lives.iter().map(|it| (it.key.job, it.key.index + 1)));
+                        .extend(folds.map(|(life, size)| (life.key.job, life.key.index + size)));
                 }
                 self.task_counts.entry(number).or_default()
             }
@@ -251,7 +284,7 @@ impl Submissions {
                 has_run: run != Run::Never,
                 parent_in: None,
             });
-            *next_index += 1;
+            *next_index += self.fold_sizes[task as usize];
             if arrival == Arrival::FromOutside {
                 self.outside.push(Outside { time_us: at_us, what: What::Submit(task) });
             }
@@ -277,11 +310,47 @@ impl Submissions {
         {
             lives.end += count as usize;
         }
-        let keys = (1..=count).map(|more| TaskKey { index: last.key.index + more, ..last.key });
+        let next_index = last.key.index + self.fold_sizes[self.lives.len() - 1];
+        let keys = (next_index..next_index + count).map(|index| TaskKey { index, ..last.key });
+        self.fold_sizes.resize(self.lives.len() + count as usize, 1);
         self.lives.extend(keys.map(|key| Life { key, arrival: Arrival::ByUpdate, ..last.clone() }));
     }
 
-    /// Builds everything but the report and the hash.
+    /// Returns the number of folded tasks that have not been taken.
+    pub fn fold_count(&self) -> usize {
+        self.lives.len()
+    }
+
+    /// Takes out the jobs so far, which get these places. No later job may share an id with them, or follow them.
+    pub fn take_piece(&mut self, places: impl Iterator<Item = u64>) -> Piece {
+        self.imagine_acts();
+        let jobs = std::mem::take(&mut self.cell.jobs);
+        let mut piece = Piece::of(History::new("", Cell { jobs, ..Cell::default() }));
+        let of_tasks = piece
+            .history
+            .cell
+            .jobs
+            .iter()
+            .zip(places)
+            .flat_map(|(job, place)| job.tasks.iter().map(move |task| (place, task)));
+        piece.folds.clear();
+        for ((place, task), count) in of_tasks.zip(self.fold_sizes.drain(..)) {
+            let amount = task.limit.cpu.0.max(task.limit.ram.0).saturating_mul(count.into());
+            self.taken_amount = self.taken_amount.saturating_add(amount);
+            piece.folds.push(Fold { place, count });
+        }
+
+        let events = self.outside.extract_if(.., |event| event.what.task().is_some());
+        piece.history.outside = events.filter(|event| event.time_us <= self.until_us).collect();
+        self.outside.shrink_to_fit();
+        piece.history.outside.sort_unstable();
+        piece.history.lives = std::mem::take(&mut self.lives);
+        piece.history.acts = std::mem::take(&mut self.acts);
+        (self.task_counts, self.highest, self.shared) = Default::default();
+        piece
+    }
+
+    /// Builds everything but the report and the hash, with the jobs that have not been taken.
     ///
     /// # Errors
     /// If there is no machine or no job.
@@ -290,10 +359,9 @@ impl Submissions {
         if self.cell.machines.is_empty() {
             return Err(TraceError::Empty { given, what: "machine" });
         }
+        let Piece { mut history, .. } = self.take_piece(0..).unfolded();
         let machines = self.cell.machines.iter().map(|it| it.capacity.cpu.0.max(it.capacity.ram.0));
-        let tasks = self.cell.tasks().map(|(.., it)| it.limit.cpu.0.max(it.limit.ram.0));
-        if machines.fold(0, u64::saturating_add).max(tasks.fold(0, u64::saturating_add)) >= 1 << 63
-        {
+        if machines.fold(0, u64::saturating_add).max(self.taken_amount) >= 1 << 63 {
             let problem =
                 "its machines or its tasks have 8 EiB or more in all: check the units".to_owned();
             return Err(TraceError::BadSource { given, problem });
@@ -311,19 +379,19 @@ impl Submissions {
                 }
             });
         };
-        self.imagine_acts();
         let until_us = self.until_us;
         self.outside.retain(|outside| outside.time_us <= until_us);
         for outside in &mut self.outside {
             outside.time_us = outside.time_us.max(begin_us);
         }
-        self.outside.sort_unstable();
-        let mut history = History::new(source, self.cell);
+        if !self.outside.is_empty() {
+            history.outside.append(&mut self.outside);
+            history.outside.sort_unstable();
+        }
+        history.source = given;
+        history.cell = Cell { jobs: history.cell.jobs, ..self.cell };
         history.begin_us = begin_us;
         history.end_us = self.last_us.min(until_us);
-        history.lives = self.lives;
-        history.acts = self.acts;
-        history.outside = self.outside;
         history.absent = self.absent;
         Ok(history)
     }

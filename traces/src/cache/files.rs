@@ -3,9 +3,28 @@
 //! They are parts of one file without a name, so they take one descriptor, and even a killed process leaves nothing.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
+
+use flate2::Compression;
+use flate2::bufread::DeflateDecoder;
+use flate2::write::DeflateEncoder;
+use serde::{Deserialize, Serialize};
+use traces_model::error::TraceError;
+use traces_tables::input::label;
+
+/// Some bytes of the file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Block(Range<u64>);
+
+/// Returns the error about a temporary file.
+fn on_disk(error: &io::Error) -> TraceError {
+    let problem = format!(
+        "cannot keep a long trace in temporary files: {error}; make room there, or name another folder in TMPDIR"
+    );
+    TraceError::Unreadable { file: label(&std::env::temp_dir()), problem }
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Files {
@@ -29,6 +48,47 @@ impl Files {
         };
         self.ends.push(whole.metadata()?.len());
         Ok(())
+    }
+
+    /// Adds bytes to the last part.
+    pub(crate) fn add_plain(&mut self, bytes: &[u8]) -> Result<Block, TraceError> {
+        let whole = self.whole.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let start = self.ends.last().copied().unwrap_or(0);
+        let mut write = || {
+            let file = match whole {
+                Some(file) => file,
+                None => whole.insert(tempfile::tempfile()?),
+            };
+            file.seek(SeekFrom::Start(start))?;
+            file.write_all(bytes)
+        };
+        write().map_err(|error| on_disk(&error))?;
+        let end = start + bytes.len() as u64;
+        self.ends.pop();
+        self.ends.push(end);
+        Ok(Block(start..end))
+    }
+
+    /// Does the same, and compresses the bytes.
+    pub(crate) fn add_block(&mut self, bytes: &[u8]) -> Result<Block, TraceError> {
+        let mut encoder = DeflateEncoder::new(Vec::new(), Compression::fast());
+        let packed = encoder.write_all(bytes).and_then(|()| encoder.finish());
+        self.add_plain(&packed.map_err(|error| on_disk(&error))?)
+    }
+
+    /// Reads what [`Files::add_plain`] has added.
+    pub(crate) fn read_plain(&self, Block(range): &Block) -> Result<Vec<u8>, TraceError> {
+        let mut bytes =
+            vec![0; usize::try_from(range.end - range.start).expect("it was in memory")];
+        let read = Part { files: self, left: range.clone() }.read_exact(&mut bytes);
+        read.map(|()| bytes).map_err(|error| on_disk(&error))
+    }
+
+    /// Reads what [`Files::add_block`] has added.
+    pub(crate) fn read_block(&self, block: &Block) -> Result<Vec<u8>, TraceError> {
+        let mut bytes = Vec::new();
+        let read = DeflateDecoder::new(&*self.read_plain(block)?).read_to_end(&mut bytes);
+        read.map(|_| bytes).map_err(|error| on_disk(&error))
     }
 
     /// Takes a file whose parts end at these positions.

@@ -103,9 +103,12 @@ impl Folder {
         for number in 0..files.count() {
             io::copy(&mut files.open(number), &mut buffer)?;
         }
-        let written = postcard::to_io(&(seen, value), buffer);
-        let written = written.map_err(io::Error::other).and_then(|buffer| {
-            Ok(buffer.into_inner().map_err(io::IntoInnerError::into_error)?.hasher.digest128())
+        let is_encoded = postcard::to_io(&(seen, value), &mut buffer).is_ok();
+        // postcard drops the error of the disk, which writing the buffer meets again.
+        let summed = buffer.into_inner().map_err(io::IntoInnerError::into_error);
+        let written = summed.and_then(|summed| match is_encoded {
+            true => Ok(summed.hasher.digest128()),
+            false => Err(io::ErrorKind::InvalidData.into()),
         });
         let stored = written.and_then(|checksum| {
             draft.write_all(&(checksum ^ name).to_le_bytes())?;

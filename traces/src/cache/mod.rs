@@ -4,24 +4,28 @@
 //! with a hash of its content, and is used only if all are unchanged. Whatever goes wrong with an entry makes it a miss.
 //!
 //! - `folder`: writes, reads and evicts entries.
-//! - `parsed`: what is stored of a trace. `files`: the same for what is streamed.
+//! - `parsed`: what is stored of a trace. `files`, `buckets`: temporary files, for what is streamed.
 
+mod buckets;
 mod files;
 mod folder;
 mod parsed;
 
 use std::ffi::OsString;
+use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use cell::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_128;
 
-pub(crate) use self::files::Files;
+pub(crate) use self::buckets::Buckets;
+pub(crate) use self::files::{Block, Files};
 use self::folder::Folder;
-pub(crate) use self::parsed::{ParsedCell, ParsedHistory};
+pub(crate) use self::parsed::ParsedCell;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::{TraceError, one_line};
 use traces_tables::input;
@@ -39,6 +43,31 @@ static IS_ON: AtomicBool = AtomicBool::new(false);
 /// Lets this process keep parsed traces on disk, as its environment says. Without this call the library writes nothing.
 pub fn use_cache() {
     IS_ON.store(true, Ordering::Relaxed);
+}
+
+/// Why the last trace was not kept, if the user can help that and has not been told.
+static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
+
+/// Returns why the cache could not keep a trace, once.
+pub fn take_cache_problem() -> Option<String> {
+    PROBLEM.lock().unwrap_or_else(PoisonError::into_inner).take()
+}
+
+fn note_problem(Folder { path, size_max }: &Folder, error: &io::Error, is_long: bool) {
+    let cause = if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
+        format!(
+            "{}: {error}; make room there, or name another folder in {FOLDER_VARIABLE}",
+            path.display()
+        )
+    } else if error.kind() == ErrorKind::FileTooLarge && is_long {
+        format!("it has only {} MiB; raise {SIZE_VARIABLE}", size_max >> 20)
+    } else {
+        return;
+    };
+    let problem = format!(
+        "the next run will parse the trace again, because the cache cannot keep it: {cause}"
+    );
+    *PROBLEM.lock().unwrap_or_else(PoisonError::into_inner) = Some(problem);
 }
 
 /// The entries of one source.
@@ -128,7 +157,9 @@ impl Cache {
             && let Some(variant) = variant_of(value, files)
         {
             // A full or read-only folder costs the next run its time, and nothing else.
-            let _ = folder.write(self.name(&variant), &seen, (value, files));
+            if let Err(error) = folder.write(self.name(&variant), &seen, (value, files)) {
+                note_problem(folder, &error, files.count() > 0);
+            }
         }
         parsed
     }

@@ -5,7 +5,7 @@
 //!
 //! Source: `schema.txt` of `cluster-trace-v2018` in `alibaba/clusterdata`.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use cell::{Band, Bytes, Capacity, Machine, MilliCpu};
@@ -17,6 +17,7 @@ use traces_tables::records::Records;
 use traces_tables::rows::{Layout, plain, rounded};
 
 use crate::format::{Format, Parents, Reader};
+use crate::jobs::rows::{JobRows, RowIndex};
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset};
 use crate::machines;
 use crate::machines::cluster::of_cluster;
@@ -126,14 +127,17 @@ fn batch_task(task: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceErr
 }
 
 /// Takes the time in which a task waited for those before it off its run time.
-fn subtract_waits(tasks: &mut [JobRow]) {
-    // Never iterated.
-    let ends: HashMap<String, Option<u64>> =
-        tasks.iter().map(|it| (it.name.clone(), it.end)).collect();
-    for task in tasks {
-        let ready = task.after.iter().filter_map(|name| *ends.get(name)?).max().max(task.start);
+fn subtract_waits(tasks: &mut JobRows) {
+    let mut ends_us = Vec::with_capacity(tasks.len());
+    let index = RowIndex::of(tasks, |task| {
+        ends_us.push(task.end.unwrap_or(0));
+        0
+    });
+    tasks.change(|task| {
+        let before = task.after.iter().filter_map(|name| index.named(name).last());
+        let ready = before.map(|position| ends_us[position]).max().max(task.start);
         task.duration = task.end.zip(ready).map(|(end, ready)| end.saturating_sub(ready));
-    }
+    });
 }
 
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
@@ -146,9 +150,9 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         subtract_waits(&mut jobs.rows);
     }
     if let Some(path) = find_table(&folder, "container_meta")? {
-        let services = containers(reader, &path)?;
+        let mut services = containers(reader, &path)?;
         (jobs.users, jobs.services) = (services.users, services.services);
-        jobs.rows.extend(services.rows);
+        jobs.rows.extend(services.rows.hold().drain(..));
     }
     let machines = match (of_cluster(reader)?, find_table(&folder, "machine_meta")?) {
         (Some(machines), _) => machines,
@@ -164,10 +168,11 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
 /// Reads each container by its earliest row. Later ones report on it.
 pub(crate) fn containers(reader: &mut Reader<'_>, path: &Path) -> Result<Jobs, TraceError> {
     let mut containers = Jobs::read(reader, path, &CONTAINERS)?;
+    let rows = containers.rows.hold();
     // These rows join a table with other extra columns.
-    containers.rows.iter_mut().for_each(|row| row.extra_row = None);
-    containers.rows.sort_by(|a, b| (&a.name, a.submit).cmp(&(&b.name, b.submit)));
-    containers.rows.dedup_by(|later, first| later.name == first.name);
+    rows.iter_mut().for_each(|row| row.extra_row = None);
+    rows.sort_by(|a, b| (&a.name, a.submit).cmp(&(&b.name, b.submit)));
+    rows.dedup_by(|later, first| later.name == first.name);
     Ok(containers)
 }
 

@@ -34,12 +34,8 @@ pub(super) const GOOGLE_2011: Format = Format {
         if let Some(history) = workload_file::history(reader)? {
             return Ok(history);
         }
-        let Reader { source, options, examiner, hash, parents, .. } = reader;
-        let tables = Tables::of(source, examiner)?;
-        let (history, of_children) =
-            google_2011::history(&source.given, &tables, *options, examiner, hash)?;
-        *parents = Parents::Followed(of_children);
-        Ok(history)
+        let tables = Tables::of(reader.source, &mut reader.examiner)?;
+        google_2011::history(reader, &tables)
     }),
     recognises: |it| it.has_entry("task_events"),
     ..Format::new(

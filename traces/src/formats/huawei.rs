@@ -41,24 +41,27 @@ fn adjust(vm: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let (machines, path) = reader.source.machines_and_jobs()?;
     let mut jobs = Jobs::read(reader, &path, &PRESET)?;
-    let mut rows = std::mem::take(&mut jobs.rows);
-    rows.sort_by_key(|vm| (vm.submit, vm.otherwise == Run::Never));
+    let mut rows = std::mem::take(jobs.rows.hold());
+    rows.sort_by_cached_key(|vm| (vm.submit, vm.otherwise == Run::Never));
     // Never iterated.
     let mut alive: HashMap<String, usize> = HashMap::new();
-    for vm in rows {
+    for position in 0..rows.len() {
+        let vm = &rows[position];
         if vm.otherwise == Run::Endless {
-            alive.insert(vm.name.clone(), jobs.rows.len());
-        }
-        if vm.otherwise != Run::Never {
-            jobs.rows.push(vm);
-        } else if let Some(created) = alive.remove(&vm.name).map(|at| &mut jobs.rows[at]) {
-            created.duration = vm.end.zip(created.submit).map(|(end, start)| end - start);
+            alive.insert(vm.name.clone(), position);
+        } else if vm.otherwise != Run::Never {
+            continue;
+        } else if let Some(created) = alive.remove(&vm.name) {
+            rows[created].duration =
+                vm.end.zip(rows[created].submit).map(|(end, start)| end - start);
         } else {
             reader
                 .examiner
-                .note(FindingKind::OrphanTask, &jobs.place(&vm), || format!("VM {}", vm.name));
+                .note(FindingKind::OrphanTask, &jobs.place(vm), || format!("VM {}", vm.name));
         }
     }
+    rows.retain(|vm| vm.otherwise != Run::Never);
+    *jobs.rows.hold() = rows;
     let machines = jobs::machines_of(reader, machines.as_deref(), &jobs, &PRESET)?;
     jobs::build(reader, machines, jobs)
 }

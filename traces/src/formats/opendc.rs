@@ -61,7 +61,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         && !source.reading.columns.iter().any(|it| it.contains("ram="))
     {
         let problem = "in MiB it is more than any machine has; state the unit, as in --columns ram=mem_capacity:KiB";
-        return Err(jobs.place(job).field("mem_capacity", problem));
+        return Err(jobs.place(&job).field("mem_capacity", problem));
     }
     let has_power = machines.iter().any(|it| it.terms().power.is_some());
     let usage = match find_table(&folder, "fragments")?.filter(|_| reader.options.reads_usage) {
@@ -105,9 +105,9 @@ fn usage(
 ) -> Result<Usage, TraceError> {
     let origin_us = jobs::origin_us(jobs);
     // Never iterated: each task's position, the end of its fragments so far, and its milli-CPU for one MHz.
-    let mut known: HashMap<&str, (usize, u64, f64)> = HashMap::new();
+    let mut known: HashMap<String, (usize, u64, f64)> = HashMap::new();
     for (at, job) in jobs.rows.iter().enumerate() {
-        known.insert(&job.name, (at, job.submit.unwrap_or_default() - origin_us, 0.0));
+        known.insert(job.name.clone(), (at, job.submit.unwrap_or_default() - origin_us, 0.0));
     }
     rows(reader, tasks, ["cpu_count", "cpu_capacity"], |id, [cores, mhz]| {
         known.get_mut(id).into_iter().for_each(|task| task.2 = cores * 1000.0 / mhz.max(1.0));
@@ -140,7 +140,7 @@ fn usage(
     })?;
     let kept = (1..).zip(kept).filter(|it| !it.1.is_empty());
     Ok(Usage::of_windows(sums.into_iter().map(|((at, window), (sum, us))| {
-        let used = [rounded(sum / us).unsigned_abs(), jobs.rows[at].ram.unwrap_or(0)];
+        let used = [rounded(sum / us).unsigned_abs(), jobs.rows.get(at).ram.unwrap_or(0)];
         (window, TaskKey { job: at as u64 + 1, index: 0 }, used)
     }))
     .with_fragments(kept.collect()))

@@ -38,7 +38,8 @@ fn load(
 ) -> (u128, i128) {
     let mut changes = Vec::new();
     let mut sum = 0;
-    for job in &jobs.rows {
+    for job in jobs.rows.iter() {
+        let job = &*job;
         let (Some(from), Some(us)) = (begin(job), job.duration) else { continue };
         let amount = amount(job) * u64::from(job.tasks);
         sum += u128::from(us) * u128::from(amount);
@@ -159,7 +160,7 @@ fn azure_and_huawei_have_their_virtual_machines() {
         (410_276, (19_653_767_100, 54_942), 24_468)
     );
     let original = rows("azure-2017/vmtable-sample.csv.gz", &azure_2017::PRESET).unwrap();
-    let first = &original.rows[0];
+    let first = original.rows.get(0);
     assert_eq!(
         (original.rows.len(), first.duration, first.ram),
         (10, Some(2_591_700_000_000), Some(7 << 28))
@@ -284,7 +285,7 @@ fn pbs_has_the_requests_of_torque_and_of_pbs_pro() {
     let expected = [(32, 0), (32, 0), (4, 0), (65, 0), (12, 0), (28, 1), (24, 4), (28, 2), (48, 4)];
     assert_eq!(sizes.collect::<Vec<_>>(), expected);
     assert_eq!(
-        (jobs.rows[0].nodes, jobs.rows[8].ram, jobs.rows[8].has_failed),
+        (jobs.rows.get(0).nodes, jobs.rows.get(8).ram, jobs.rows.get(8).has_failed),
         (4, Some(185_547 << 20), true)
     );
     for (name, said) in

@@ -91,8 +91,8 @@ pub(super) fn history(
             jobs.rows.push(job(width, arrival_s, draws));
         }
     }
-    jobs.rows.sort_by_key(|job| job.submit);
-    for (line, job) in (1..).zip(&mut jobs.rows) {
+    jobs.rows.hold().sort_by_key(|job| job.submit);
+    for (line, job) in (1..).zip(jobs.rows.hold()) {
         job.line = line;
         job.name = format!("job-{line}");
     }

@@ -12,9 +12,11 @@
 //! [`kinship`](super::kinship) finds the jobs whose end kills other jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use cell::{Band, Cell, Host, Job, JobKind, MachineId, Priority, Task, TaskState, UserId};
 use foldhash::{HashMap, HashMapExt};
+use traces_model::error::TraceError;
 use traces_model::events::{BEGIN_US, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind};
 use traces_model::history::{
     Act, ActEnd, Arrival, Decision, DecisionKind, Family, History, Life, Outside, TaskNumber, What,
@@ -24,12 +26,17 @@ use traces_model::kinship::Kinship;
 use traces_model::scale::{self, Amounts};
 
 use super::snapshot;
+use super::usual_work::{Finished, Sort, UsualWork};
+use crate::memory::{Held, Need};
 
 /// Longest time between the KILL and the SUBMIT of a restart.
 const RESTART_US_MAX: TimeUs = 1_000;
 
 /// Time after a machine's REMOVE in which a KILL counts as an eviction.
 const REMOVED_BEFORE_US_MAX: TimeUs = 30 * 60 * 1_000_000;
+
+/// The number of new versions after which the memory is checked again.
+const CHECK_EVERY_COUNT: usize = 1 << 14;
 
 /// Index of a task's version in [`Builder::versions`].
 type Version = usize;
@@ -56,6 +63,10 @@ pub(crate) struct Builder {
     of_parent: BTreeMap<u64, Vec<usize>>,
     /// Running time in the present act of a life that was no work.
     lost_us: BTreeMap<usize, u64>,
+    /// That of the whole trace, if the builder gets only some of its jobs.
+    usual_work: Option<Arc<UsualWork>>,
+    /// The number of versions at the last check of the memory.
+    checked_count: usize,
 }
 
 /// The newest version of each task. Tasks of a job come together, so neighbours share a cache line.
@@ -133,7 +144,40 @@ impl Builder {
             decisions: Vec::new(),
             of_parent: BTreeMap::new(),
             lost_us: BTreeMap::new(),
+            usual_work: None,
+            checked_count: 0,
         }
+    }
+
+    /// Begins some jobs of a trace, of which the users and the usual work are known.
+    pub(super) fn of_piece(kinship: Kinship, users: &[String], usual_work: Arc<UsualWork>) -> Self {
+        let mut builder = Self { usual_work: Some(usual_work), ..Self::new(kinship) };
+        builder.cell.users = users.to_vec().into();
+        builder.users.extend(users.iter().cloned().zip((0..).map(UserId::from_index)));
+        builder
+    }
+
+    /// Returns the users so far, in the order of their first tasks.
+    pub(super) fn users(&self) -> &[String] {
+        &self.cell.users
+    }
+
+    /// Returns the decisions so far, in the order of their events.
+    pub(super) fn decisions(&self) -> &[Decision] {
+        &self.decisions
+    }
+
+    /// Checks now and then that the memory holds a replay of the tasks so far, which also leaves room for the lists to double.
+    pub(crate) fn check_memory(&mut self, source: &str, of: Held<'_>) -> Result<(), TraceError> {
+        if self.versions.len() < self.checked_count + CHECK_EVERY_COUNT {
+            return Ok(());
+        }
+        self.checked_count = self.versions.len();
+        Need::of_new(self.checked_count as u64, of).check(source)
+    }
+
+    pub(super) fn version_count(&self) -> usize {
+        self.versions.len()
     }
 
     pub(crate) fn machine(&mut self, event: MachineEvent) {
@@ -524,32 +568,32 @@ impl Builder {
         families
     }
 
+    /// Returns the number of the name of a life's job, and its first band.
+    fn name_and_band(&self, life: &LifeSoFar) -> (Option<usize>, Band) {
+        let TaskVersion { key, priority, .. } = &self.versions[life.first];
+        (self.kinship.name_of(key.job), priority.band())
+    }
+
+    pub(super) fn finished_acts(&self) -> impl Iterator<Item = Finished> {
+        let finished = self.acts.iter().filter(|(_, act)| act.end == ActEnd::Finish);
+        finished.flat_map(|&(life, Act { work_us, .. })| {
+            let (name, band) = self.name_and_band(&self.lives[life as usize]);
+            Sort::all_of(name, band).map(move |sort| Finished { sort, work_us })
+        })
+    }
+
     /// Gives each task that never ran an act of the usual length.
     fn imagine_acts(&mut self) {
-        let mut of_name: HashMap<usize, Vec<u64>> = HashMap::new();
-        let mut of_band: [Vec<u64>; Band::ALL.len()] = Default::default();
-        let first = |life: &LifeSoFar| {
-            let TaskVersion { key, priority, .. } = &self.versions[life.first];
-            (self.kinship.name_of(key.job), priority.band())
-        };
-        for (life, act) in self.acts.iter().filter(|(_, act)| act.end == ActEnd::Finish) {
-            let (name, band) = first(&self.lives[*life as usize]);
-            of_band[band as usize].push(act.work_us);
-            if let Some(name) = name {
-                of_name.entry(name).or_default().push(act.work_us);
-            }
-        }
-        of_name.values_mut().chain(&mut of_band).for_each(|works| works.sort_unstable());
-        let median = |works: &Vec<u64>| works.get(works.len() / 2).copied();
+        let usual_work = self.usual_work.take().unwrap_or_else(|| {
+            let mut medians = UsualWork::default().of_more();
+            self.finished_acts().for_each(|act| medians.add(act));
+            Arc::new(medians.finish())
+        });
         let mut imagined = Vec::new();
-        for (number, life) in (0..).zip(&self.lives) {
-            if !life.has_run {
-                let (name, band) = first(life);
-                let of_its_name = name.and_then(|name| median(of_name.get(&name)?));
-                if let Some(work_us) = of_its_name.or_else(|| median(&of_band[band as usize])) {
-                    let end = ActEnd::Finish;
-                    imagined.push((number, Act { work_us, end, back_after_us: None }));
-                }
+        for (number, life) in (0..).zip(&self.lives).filter(|(_, life)| !life.has_run) {
+            let (name, band) = self.name_and_band(life);
+            if let Some(work_us) = usual_work.us(name, band) {
+                imagined.push((number, Act { work_us, end: ActEnd::Finish, back_after_us: None }));
             }
         }
         self.acts.extend(imagined);

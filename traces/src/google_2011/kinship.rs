@@ -12,6 +12,7 @@ use traces_model::examiner::Examiner;
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
 use traces_tables::input::InputHash;
+use traces_tables::progress::Step;
 
 use super::event;
 use super::tables::Part;
@@ -30,7 +31,7 @@ pub(super) fn read(
     let mut kills = Vec::new();
     let mut number_of: HashMap<String, usize> = HashMap::new();
     let mut kinship = Kinship::default();
-    for part in parts {
+    for part in Step::through("reading job_events", parts.iter()) {
         let file = part.read(hash)?;
         examiner.open(&file.label);
         let mut events = event::job_events(&file)?;

@@ -5,39 +5,41 @@
 //! findings in *all* rows. [`event`] reads rows as typed events, [`stream`] puts them in order,
 //! [`audit`] checks them, and [`time_zero`] folds them into a state.
 //!
+//! [`history`](mod@history) folds them into a history, and [`long`] does that piece by piece. [`assembly`] chooses
+//! between the two.
+//!
 //! [`t0`] reads the same state from two files that were derived from the tables.
 //!
 //! Source: `ClusterData2011_2.md` of `google/cluster-data`. The traps of the data are described in
 //! the README of the bundled files, in [`time_zero`] and in [`snapshot`].
 
+mod assembly;
 mod audit;
 pub(crate) mod event;
 mod fields;
 mod history;
 mod kinship;
 mod layout;
+mod long;
 mod moment;
 mod snapshot;
-mod spool;
 pub(crate) mod stored;
 mod stream;
 pub(crate) mod t0;
 pub(crate) mod tables;
 mod time_zero;
 mod usage;
+mod usual_work;
 pub(crate) mod workload_file;
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use cell::Cell;
-use traces_model::events::Event;
+use traces_model::events::{BEGIN_US, Event};
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
 
-pub(crate) use self::history::Builder;
-pub use self::spool::Spool;
-pub(crate) use self::spool::Spooled;
+pub(crate) use self::assembly::{Assembled, Assembly};
 use self::stream::Each;
 pub(crate) use self::tables::Tables;
 use self::tables::{JOB_EVENTS, TASK_EVENTS};
@@ -46,9 +48,11 @@ pub(crate) use self::usage::INCOMPLETE as INCOMPLETE_USAGE;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::history::{History, HistoryOptions, Outside};
+use traces_model::history::{History, HistoryOptions};
 use traces_model::place::Place;
 use traces_tables::input::InputHash;
+
+use crate::format::{Parents, Reader};
 
 /// Reads the cell at time 0.
 pub(crate) fn read(
@@ -118,40 +122,67 @@ pub(crate) fn kinship(
     Ok(Kinship::default())
 }
 
-/// Reads the history with parents, whatever the options say. Also returns the recorded arrivals and kills of children.
-pub(crate) fn history(
-    source: &str,
+/// Reads the history. That of short tables has parents, whatever the options say.
+pub(crate) fn history(reader: &mut Reader<'_>, tables: &Tables) -> Result<History, TraceError> {
+    let HistoryOptions { until_us, follows_parents, reads_usage } = reader.options;
+    let is_long = |us: TimeUs| us.saturating_sub(BEGIN_US) > reader.holding.sizes().whole_us;
+    let may_stream = !reader.holding.is_whole() && reader.source.path.is_some();
+    let writer = reader.writer_if(may_stream && is_long(until_us) && is_long(tables.last_us()));
+
+    let is_streamed = writer.is_some();
+
+    let Reader { source, examiner, hash, parents, holding, .. } = reader;
+    let kinship = kinship(tables, until_us, examiner, hash)?;
+    let mut assembly = Assembly::new(&source.given, *holding, writer, kinship, std::iter::empty());
+    let end_us = follow_to(tables, until_us, examiner, hash, &mut |event| match event {
+        Event::Machine(event) => {
+            assembly.machine(event);
+            Ok(())
+        }
+        Event::Task(event) => assembly.task(event, None),
+    })?;
+    let usage_parts = tables.task_usage.as_ref().filter(|_| reads_usage);
+    if let Some(parts) = usage_parts {
+        usage::read(parts, until_us, examiner, hash, &mut |window, row| {
+            assembly.usage(window, row)
+        })?;
+    }
+
+    let Assembled { history, stream } = assembly.finish(usage_parts.is_some(), &mut |builder| {
+        let (mut history, of_children) = builder.finish_with_children(&source.given, end_us);
+        if !is_streamed {
+            *parents = Parents::Followed(of_children);
+        } else if !follows_parents {
+            history.forget_parents(of_children);
+        }
+        history.gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
+        history
+    })?;
+    reader.is_long |= history.end_us - BEGIN_US > reader.holding.sizes().whole_us;
+    reader.stream = stream;
+    Ok(history)
+}
+
+/// Passes the events up to a time to `each`. Returns the end of what was read: that time, or the last event of a task.
+fn follow_to(
     tables: &Tables,
-    options: HistoryOptions,
+    until_us: TimeUs,
     examiner: &mut Examiner,
     hash: &mut InputHash,
-) -> Result<(History, Vec<Outside>), TraceError> {
-    let until = options.until_us;
-    let mut builder = Builder::new(kinship(tables, until, examiner, hash)?);
-    let mut end = 0;
+    each: &mut dyn FnMut(Event) -> Result<(), TraceError>,
+) -> Result<TimeUs, TraceError> {
+    let mut end_us = 0;
     follow(tables, examiner, hash, &mut |event, _| {
-        match event {
-            Event::Machine(event) if event.time <= until => builder.machine(event),
-            Event::Task(event) if event.time <= until => {
-                end = event.time;
-                builder.task(&event);
-            }
-            Event::Machine(_) | Event::Task(_) => {
-                end = until;
-                return Ok(ControlFlow::Break(()));
-            }
+        if event.time() > until_us {
+            end_us = until_us;
+            return Ok(ControlFlow::Break(()));
         }
-        Ok(ControlFlow::Continue(()))
+        if let Event::Task(event) = &event {
+            end_us = event.time;
+        }
+        each(event).map(ControlFlow::Continue)
     })?;
-    let usage = match &tables.task_usage {
-        Some(parts) if options.reads_usage => Some(usage::read(parts, until, examiner, hash)?),
-        Some(_) | None => None,
-    };
-    let gangs = tables.header.as_ref().is_some_and(|it| it.gangs && !it.is_mixed);
-    let (mut history, of_children) = builder.finish_with_children(source, end);
-    history.usage = usage.map(Arc::new);
-    history.gangs = gangs;
-    Ok((history, of_children))
+    Ok(end_us)
 }
 
 #[cfg(test)]

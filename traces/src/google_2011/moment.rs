@@ -25,6 +25,10 @@ impl Moment {
         self.events.last().is_some_and(|event| event.time != time)
     }
 
+    pub(super) const fn len(&self) -> usize {
+        self.events.len()
+    }
+
     /// Adds an event of the moment's time.
     pub(super) fn add(&mut self, event: TaskEvent) {
         self.events.push(event);

@@ -14,11 +14,13 @@ use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::keys::TimeUs;
 use traces_tables::input::InputHash;
+use traces_tables::progress::Step;
 
 use super::audit::Audit;
 use super::event;
 use super::moment::Moment;
 use super::tables::Tables;
+use crate::memory::{Held, Need};
 
 /// Number of task events that are held back to be put in order. Our guess: Google's tables need
 /// none, and joined or merged ones mix up neighbours.
@@ -52,6 +54,7 @@ pub(super) fn follow(
     let audit = Audit::new(&machine_events, examiner);
     machine_events.sort_by_key(|event| event.time); // stable
     let mut stream = Stream {
+        label: &tables.label,
         machine_events: machine_events.into(),
         audit,
         moment: Moment::default(),
@@ -60,7 +63,7 @@ pub(super) fn follow(
     };
     let mut held_back: VecDeque<TaskEvent> = VecDeque::new();
     let mut row_above: TimeUs = 0;
-    for part in &tables.task_events {
+    for part in Step::through("reading task_events", tables.task_events.iter()) {
         let file = part.read(hash)?;
         examiner.open(&file.label);
         let mut events = event::task_events(&file)?;
@@ -100,6 +103,7 @@ pub(super) fn follow(
 
 /// The stream behind the buffer.
 struct Stream<'a, 'b> {
+    label: &'a str,
     machine_events: VecDeque<MachineEvent>,
     audit: Audit,
     moment: Moment,
@@ -118,12 +122,17 @@ impl Stream<'_, '_> {
             false => ControlFlow::Continue(()),
         };
         self.moment.add(event);
+        // All tasks of time 0 wait here at once.
+        if self.moment.len().is_power_of_two() && self.moment.len() > HELD_BACK_COUNT {
+            let need = Need::of_new(self.moment.len() as u64 / 2, Held::Whole(None));
+            Need { bytes_a_task: 2 * need.bytes_a_task, ..need }.check(self.label)?;
+        }
         Ok(flow)
     }
 
     /// Delivers the events of the present moment: those of machines, then those of tasks.
     fn end_moment(&mut self, examiner: &mut Examiner) -> Result<ControlFlow<()>, TraceError> {
-        let Self { machine_events, audit, moment, last_time, each } = self;
+        let Self { machine_events, audit, moment, last_time, each, .. } = self;
         let events = moment.take(|task| audit.phase(task));
         let now = events.as_slice().first().map_or(0, |event| event.time);
         while let Some(event) = machine_events.pop_front_if(|event| event.time <= now) {

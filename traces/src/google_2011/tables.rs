@@ -7,7 +7,6 @@ use traces_model::examiner::Examiner;
 use traces_tables::input::{InputFile, InputHash, label, listed};
 
 use super::{event, layout};
-use crate::cache::Cache;
 use crate::google_2011::workload_file::Header;
 use crate::source::Source;
 
@@ -78,13 +77,7 @@ impl Tables {
             let times = event::task_times(&file).ok()?.flatten().map(|it| it.0);
             times.filter(|&time| time < i64::MAX.unsigned_abs()).max()
         };
-        let cached = |part: &Part| match &part.from {
-            Origin::Path(path) => {
-                Cache::of_file(path.clone())?.get_or_fill("last time", || Ok(last_us(part))).ok()?
-            }
-            Origin::Bundled(_) => last_us(part),
-        };
-        self.task_events.last().and_then(cached).unwrap_or(0)
+        self.task_events.last().and_then(last_us).unwrap_or(0)
     }
 
     /// Returns the bundled tables: the first four hours of Google's cell.

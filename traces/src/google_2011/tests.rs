@@ -36,7 +36,7 @@ fn forgetting_parents_gives_the_history_that_is_built_without_them() {
         (traces_model::examiner::Examiner::new(STRICT), Default::default());
     let mut kinship = super::kinship(&tables, until_us, &mut examiner, &mut hash).unwrap();
     kinship.forget_parents();
-    let mut builder = super::Builder::new(kinship);
+    let mut builder = super::history::Builder::new(kinship);
     let build = super::follow(&tables, &mut examiner, &mut hash, &mut |event, _| {
         match event {
             _ if event.time() > until_us => return Ok(ControlFlow::Break(())),

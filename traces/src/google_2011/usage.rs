@@ -1,6 +1,6 @@
 //! The table `task_usage`: what each task used in each five minutes.
 //!
-//! In: the parts of the table. Out: a [`Usage`] that answers for a task and a time. Of its twenty
+//! In: the parts of the table. Out: its rows, for a `Usage`. Of its twenty
 //! columns only the times, the task, the CPU rate and the canonical memory usage are read.
 
 use traces_model::error::TraceError;
@@ -9,8 +9,9 @@ use traces_model::finding::FindingKind;
 use traces_model::keys::{TaskKey, TimeUs};
 use traces_model::place::Place;
 use traces_model::scale::SHARES_OF_ONE;
-use traces_model::usage::{PARTS_OF_ONE, Usage, WINDOW_US};
+use traces_model::usage::{PARTS_OF_ONE, UsageRow, WINDOW_US};
 use traces_tables::input::{InputFile, InputHash};
+use traces_tables::progress::Step;
 use traces_tables::table::Row;
 
 use super::event::{Event, Events};
@@ -69,15 +70,15 @@ impl Event for Measured {
     }
 }
 
-/// Reads the table up to a time.
+/// Passes the rows up to a time to `each`, with the numbers of their windows.
 pub(super) fn read(
     parts: &[Part],
     until: TimeUs,
     examiner: &mut Examiner,
     hash: &mut InputHash,
-) -> Result<Usage, TraceError> {
-    let mut all = Vec::new();
-    for part in parts {
+    each: &mut dyn FnMut(u64, UsageRow) -> Result<(), TraceError>,
+) -> Result<(), TraceError> {
+    for part in Step::through("reading task_usage", parts.iter()) {
         let mut has_late = false;
         let file = part.read(hash)?;
         examiner.open(&file.label);
@@ -94,7 +95,9 @@ pub(super) fn read(
                 });
                 continue;
             };
-            all.extend((window * WINDOW_US <= until).then_some((window, task, used)));
+            if !has_late {
+                each(window, (task, used))?;
+            }
         }
         rows.report(examiner);
         // The parts are in the order of time, and this one ends too late.
@@ -102,7 +105,7 @@ pub(super) fn read(
             break;
         }
     }
-    Ok(Usage::of_parts(all.into_iter()))
+    Ok(())
 }
 
 fn measured(file: &InputFile) -> Result<Events<'_, Measured>, TraceError> {

@@ -145,7 +145,7 @@ impl Kind {
     }
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Instance {
     pub(crate) time: u64,
     /// Position among the events of an export; 0 in Google's tables.
@@ -154,6 +154,7 @@ pub(crate) struct Instance {
     pub(crate) kind: Kind,
     pub(crate) machine: Option<u64>,
     pub(crate) priority: Priority,
+    #[serde(with = "traces_model::events::stored::AmountFields")]
     pub(crate) request: Amounts,
 }
 

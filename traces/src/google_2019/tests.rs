@@ -18,7 +18,7 @@ fn rows(name: &str, tables: &[&str]) -> Option<(Rows, traces_model::doctor::Doct
     let source = Source::new(&source);
     let mut reader =
         Reader::new(&source, STRICT, HistoryOptions { reads_usage: true, ..Default::default() });
-    Some((read(&mut reader).unwrap(), reader.examiner.finish().doctor))
+    Some((read(&mut reader).unwrap().0, reader.examiner.finish().doctor))
 }
 
 #[test]
@@ -147,8 +147,9 @@ fn dedicated_machines_take_their_tasks_along_and_empty_usage_is_none() {
     let source = Source::new(&source);
     let mut reader =
         Reader::new(&source, STRICT, HistoryOptions { reads_usage: true, ..Default::default() });
-    let rows = read(&mut reader).unwrap();
-    assert!(rows.instances.iter().map(|it| it.task.job).eq([2, 2]) && rows.usage.is_empty());
+    let rows = read(&mut reader).unwrap().0;
+    let events = spilled::prepared(rows.instances.clone(), &rows, &mut Losses::new());
+    assert!(events.iter().map(|it| it.task.job).eq([2, 2]) && rows.usage.is_empty());
     assert!(matches!(rows.constraints[&2][0].1, Some(crate::rules::Test::Less(3))));
     assert_eq!(reader.examiner.finish().count(traces_model::finding::FindingKind::MissingValue), 1);
 }

@@ -48,9 +48,10 @@ pub(super) fn merge_cramped(
     }
     let mut merged_away = BTreeSet::new();
     for positions in gangs.into_values() {
-        let gang: Vec<&JobRow> = positions.iter().map(|&position| &jobs.rows[position]).collect();
-        let Some(room) = rooms.get(gang[0]) else { continue };
-        let sum = gang[1..].iter().fold(gang[0].clone(), |sum, component| plus(sum, component));
+        let gang: Vec<JobRow> =
+            positions.iter().map(|&position| jobs.rows.get(position).into_owned()).collect();
+        let Some(room) = rooms.get(&gang[0]) else { continue };
+        let sum = gang[1..].iter().fold(gang[0].clone(), plus);
         let parts = Vec::from_iter(
             gang.iter().flat_map(|job| span::evenly(request_of(job), job.nodes.max(1).into())),
         );
@@ -74,11 +75,13 @@ pub(super) fn merge_cramped(
         if merged.gpu_type != gang[0].gpu_type {
             jobs.remark(examiner, FindingKind::OrphanConstraint, WITHOUT_TYPE, &merged);
         }
-        jobs.rows[positions[0]] = merged;
+        jobs.rows.hold()[positions[0]] = merged;
         merged_away.extend(positions.into_iter().skip(1));
     }
-    let mut is_kept = (0..).map(|position| !merged_away.contains(&position));
-    jobs.rows.retain(|_| is_kept.next() == Some(true));
+    if !merged_away.is_empty() {
+        let mut is_kept = (0..).map(|position| !merged_away.contains(&position));
+        jobs.rows.retain_mut(|_| is_kept.next() == Some(true));
+    }
 }
 
 /// Adds a component to a job, which then runs as long as the longer of the two.

@@ -78,10 +78,18 @@ impl EligibleColumn {
         if holds_flags && !self.is_chosen {
             return examiner.tell_once(file, Note::EligibleFlags);
         }
-        for LateArrival { row, time_us } in self.late_arrivals {
-            jobs.rows[row].submit = Some(time_us);
-            let rows = "jobs that were not eligible at once, and arrive when they were";
-            jobs.remark(examiner, FindingKind::RecordedArrival, rows, &jobs.rows[row]);
+        if self.late_arrivals.is_empty() {
+            return;
         }
+        for late in &self.late_arrivals {
+            let rows = "jobs that were not eligible at once, and arrive when they were";
+            jobs.remark(examiner, FindingKind::RecordedArrival, rows, &jobs.rows.get(late.row));
+        }
+        let (mut late_arrivals, mut position) = (self.late_arrivals.into_iter().peekable(), 0);
+        jobs.rows.change(|job| {
+            let late = late_arrivals.next_if(|late| late.row == position);
+            job.submit = late.map(|late| late.time_us).or(job.submit);
+            position += 1;
+        });
     }
 }

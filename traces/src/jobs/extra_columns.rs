@@ -11,6 +11,7 @@ use traces_tables::records::Records;
 use traces_tables::rows::{LIST_SEPARATOR, Value};
 
 use super::read::JobRow;
+use super::rows::JobRows;
 
 /// Whole numbers from here on lose digits as floats. They are ids, and are kept as text.
 const EXACT_MAX: u128 = 1 << 53;
@@ -95,7 +96,7 @@ impl ExtraRows {
     }
 
     /// Settles the type of each column, and puts dates on the trace's clock, which begins at `origin_us`.
-    pub(super) fn finish(mut self, jobs: &[JobRow], origin_us: u64) -> ExtraColumns {
+    pub(super) fn finish(mut self, jobs: &JobRows, origin_us: u64) -> ExtraColumns {
         if self.columns.is_empty() {
             return ExtraColumns::default();
         }
@@ -144,7 +145,7 @@ impl Draft {
         self.column.numbers.push(number.to_bits());
     }
 
-    fn finish(mut self, jobs: &[JobRow], origin_us: u64) -> ExtraColumn {
+    fn finish(mut self, jobs: &JobRows, origin_us: u64) -> ExtraColumn {
         if self.column.is_text() {
             self.column.odd_value.take_if(|_| self.numeric_majority <= 0);
             self.column.numbers = Vec::new();
@@ -165,9 +166,9 @@ impl Draft {
     }
 
     /// Whether the values lie after their jobs' submissions, and move with them. Zero and below often mean "none".
-    fn follows_submissions(&self, jobs: &[JobRow], has_dates: bool) -> bool {
+    fn follows_submissions(&self, jobs: &JobRows, has_dates: bool) -> bool {
         let (mut values, mut offsets) = (Vec::new(), Vec::new());
-        for job in jobs {
+        for job in jobs.iter() {
             let value = self.column.number(job.extra_row.map(|row| row as usize));
             if value > 0.0 {
                 values.push(value);

@@ -5,6 +5,7 @@
 //! Otherwise all nodes are as large as the largest part of a job, and as many as the peak needs. Nodes that stayed
 //! idle are not seen. Memory is left out: jobs rarely fill it, so its peak would constrain what the real nodes did not.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::expand_host_list;
@@ -80,18 +81,20 @@ fn capacity([cpu, gpu]: Amounts) -> Capacity {
 impl Inferred {
     /// The error completes a sentence about the table.
     pub(super) fn of(jobs: &Jobs) -> Result<Self, String> {
-        let ran: Vec<&JobRow> = jobs.rows.iter().filter(|it| it.run() != Run::Never).collect();
-        if ran.is_empty() {
+        let ran = || jobs.rows.iter().filter(|it| it.run() != Run::Never);
+        let ran_count = ran().count();
+        if ran_count == 0 {
             return Err("has no job that ran".to_owned());
-        } else if ran.iter().any(|it| it.steps.is_some()) {
+        } else if ran().any(|it| it.steps.is_some()) {
             return Err("has work in steps, and no run times".to_owned());
         }
-        let is_least = ran.iter().any(|it| it.start.is_some());
-        if ran.iter().filter(|it| it.hosts > 0).count() * 10 >= ran.len() * 9 {
-            return Ok(Self { machines: named(jobs, &ran)?, has_node_names: true, is_least });
+        let is_least = ran().any(|it| it.start.is_some());
+        if ran().filter(|it| it.hosts > 0).count() * 10 >= ran_count * 9 {
+            return Ok(Self { machines: named(jobs, ran())?, has_node_names: true, is_least });
         }
         let (mut uses, mut size, mut count) = (Uses::default(), [1000, 0], 1);
-        for job in ran {
+        for job in ran() {
+            let job = &*job;
             let all = amounts(job);
             let least = u64::from(job.nodes.max(job.tasks));
             let parts = if job.nodes > 1 {
@@ -171,18 +174,18 @@ struct Sizes {
 
 /// What the jobs on one node show of it.
 #[derive(Default)]
-struct SeenNode<'a> {
+struct SeenNode {
     uses: Uses,
     /// The numbers of their partitions and features.
     kinds: BTreeSet<[u32; 2]>,
-    gpu_requests: BTreeSet<&'a str>,
+    gpu_requests: BTreeSet<Box<str>>,
 }
 
 /// Gives a node the types that its jobs asked for. A request for one of several adds nothing if the node has one already.
-fn add_gpu_types(node: &mut Machine, requests: &BTreeSet<&str>) {
+fn add_gpu_types(node: &mut Machine, requests: &BTreeSet<Box<str>>) {
     let types_in =
         |request| Vec::from_iter(items(request).filter(|name| *name != gpu_types::NO_GPUS));
-    let mut requests = Vec::from_iter(requests.iter().copied().map(types_in));
+    let mut requests = Vec::from_iter(requests.iter().map(Box::as_ref).map(types_in));
     requests.sort_by_key(Vec::len);
     for types in requests {
         if !gpu_types::of(node).any(|known| types.contains(&known)) {
@@ -191,10 +194,14 @@ fn add_gpu_types(node: &mut Machine, requests: &BTreeSet<&str>) {
     }
 }
 
-fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
-    let mut nodes: BTreeMap<String, SeenNode<'_>> = BTreeMap::new();
+fn named<'a>(
+    jobs: &Jobs,
+    ran: impl Iterator<Item = Cow<'a, JobRow>>,
+) -> Result<Vec<Machine>, String> {
+    let mut nodes: BTreeMap<String, SeenNode> = BTreeMap::new();
     let mut use_count = 0;
-    for job in ran.iter().filter(|it| it.hosts > 0) {
+    for job in ran.filter(|it| it.hosts > 0) {
+        let job = &*job;
         let list = &jobs.hosts.all[job.hosts as usize];
         let hosts = expand_host_list(list)
             .ok_or_else(|| format!("has no list of nodes in line {}", job.line))?;
@@ -204,7 +211,7 @@ fn named(jobs: &Jobs, ran: &[&JobRow]) -> Result<Vec<Machine>, String> {
             let SeenNode { uses, kinds, gpu_requests } = nodes.entry(host).or_default();
             uses.add(job, share);
             kinds.insert([job.partition, job.features]);
-            gpu_requests.extend(job.gpu_type.as_deref().filter(|_| job.milli_gpu > 0));
+            gpu_requests.extend(job.gpu_type.clone().filter(|_| job.milli_gpu > 0));
         }
         if use_count > TASK_COUNT_MAX || nodes.len() as u64 > COUNT_MAX {
             return Err("names too many nodes".to_owned());

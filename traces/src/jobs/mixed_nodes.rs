@@ -43,11 +43,11 @@ impl Demand {
 
 /// Returns for each GPU type of the machines the demand of the jobs that may use it.
 fn demands(machines: &[Machine], jobs: &Jobs) -> BTreeMap<String, Demand> {
-    let mut by_request: BTreeMap<Option<&str>, Demand> = BTreeMap::new();
+    let mut by_request: BTreeMap<Option<Box<str>>, Demand> = BTreeMap::new();
     for job in jobs.rows.iter().filter(|job| job.milli_gpu > 0) {
         let asked =
             [job.milli_cpu.unwrap_or(job.milli_gpu), job.ram.unwrap_or(0), job.milli_gpu, job.disk];
-        let demand = by_request.entry(job.gpu_type.as_deref()).or_default();
+        let demand = by_request.entry(job.gpu_type.clone()).or_default();
         *demand = demand.plus(Demand {
             total: asked.map(|amount| amount as f64 * f64::from(job.tasks)),
             largest: asked.map(|amount| amount / u64::from(job.nodes.max(1))),
@@ -58,7 +58,7 @@ fn demands(machines: &[Machine], jobs: &Jobs) -> BTreeMap<String, Demand> {
     for name in machines.iter().flat_map(gpu_types::of) {
         by_type.entry(name.to_owned()).or_insert_with(|| {
             let served = by_request.iter().filter(|(request, _)| {
-                request.is_none_or(|request| gpu_types::may_serve(name, request))
+                request.as_deref().is_none_or(|request| gpu_types::may_serve(name, request))
             });
             served.map(|(_, demand)| *demand).fold(Demand::default(), Demand::plus)
         });

@@ -4,7 +4,8 @@
 //! [`Preset`]s of this reader.
 //!
 //! - `preset`: what a named format adds.
-//! - `read`: the rows as [`JobRow`]s. `plausibility` warns of what they hardly mean.
+//! - `row`, `rows`: a [`JobRow`], and a list of them that may be on disk.
+//! - `read`: reads the rows. `plausibility` warns of what they hardly mean.
 //! - `eligible`: delays the jobs that entered the queue after their submission.
 //! - `extra_columns`: the columns that only users' policies and metrics read.
 //! - `infer`: finds the machines from the jobs.
@@ -24,6 +25,8 @@ mod plausibility;
 mod preset;
 pub(crate) mod read;
 mod rooms;
+mod row;
+pub(crate) mod rows;
 mod span;
 #[cfg(test)]
 mod tests;

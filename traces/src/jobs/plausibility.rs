@@ -9,6 +9,7 @@ use warnings::{Counted, Note};
 use super::build::{DATE_US_MIN, DAY_US};
 use super::preset::Extra;
 use super::read::{JobRow, Jobs};
+use super::rows::{JobRows, RowIndex};
 
 const SECOND_US: u64 = 1_000_000;
 const HOUR_US: u64 = 3600 * SECOND_US;
@@ -83,41 +84,44 @@ pub(super) fn check(jobs: &mut Jobs, columns: &Columns, examiner: &mut Examiner)
 fn forget_zero_arrivals(jobs: &mut Jobs, examiner: &mut Examiner) {
     let is_date = |time: Option<u64>| time >= Some(DATE_US_MIN);
     let is_dated = |job: &JobRow| is_date(job.submit.max(job.start));
-    if !jobs.rows.iter().any(is_dated)
-        || !jobs.rows.iter().all(|it| is_dated(it) || is_zero(it.submit))
+    if !jobs.rows.iter().any(|job| is_dated(&job))
+        || !jobs.rows.iter().all(|it| is_dated(&it) || is_zero(it.submit))
     {
         return;
     }
     for job in jobs.rows.iter().filter(|it| is_zero(it.submit)) {
-        let rows = if is_dated(job) {
+        let rows = if is_dated(&job) {
             ZERO_DATES
         } else {
             "jobs whose only time is 0 among dates, left out"
         };
-        jobs.remark(examiner, FindingKind::MissingValue, rows, job);
+        jobs.remark(examiner, FindingKind::MissingValue, rows, &job);
     }
-    jobs.rows.retain(is_dated);
-    jobs.rows.iter_mut().filter(|it| is_zero(it.submit)).for_each(|it| it.submit = it.start);
+    jobs.rows.retain_mut(|job| {
+        let is_kept = is_dated(job);
+        job.submit = if is_zero(job.submit) { job.start } else { job.submit };
+        is_kept
+    });
 }
 
 fn count_repeated_rows(jobs: &Jobs, examiner: &mut Examiner) {
-    // Never iterated.
-    let mut seen = foldhash::HashSet::default();
-    for job in &jobs.rows {
-        if !seen.insert((&*job.name, job.submit, job.start)) {
-            let rows = "rows with the same id, submission and start as an earlier one, which occur twice in the replay too";
-            jobs.remark(examiner, FindingKind::RepeatedObject, rows, job);
-        }
+    let times = |job: &JobRow| {
+        let bytes = [job.submit, job.start].map(|time| time.unwrap_or(u64::MAX).to_le_bytes());
+        xxhash_rust::xxh3::xxh3_64(bytes.as_flattened())
+    };
+    for position in RowIndex::of(&jobs.rows, times).repeated() {
+        let rows = "rows with the same id, submission and start as an earlier one, which occur twice in the replay too";
+        jobs.remark(examiner, FindingKind::RepeatedObject, rows, &jobs.rows.get(position));
     }
 }
 
-fn has_day_numbers(rows: &[JobRow]) -> bool {
+fn has_day_numbers(rows: &JobRows) -> bool {
     let times = || rows.iter().filter_map(|job| job.submit);
     times().min().zip(times().max()).is_some_and(|(first, last)| look_like_day_numbers(first, last))
 }
 
 /// Warns if most durations are under ten seconds and some have fractions. pandas writes a duration to a workbook in days.
-fn durations_in_days(rows: &[JobRow], column: &str) -> Option<Note> {
+fn durations_in_days(rows: &JobRows, column: &str) -> Option<Note> {
     let durations = || rows.iter().filter_map(|job| job.duration);
     let are_short = durations().filter(|&us| us < 10 * SECOND_US).count() * 2 > durations().count();
     (are_short && durations().any(|us| us % SECOND_US != 0))
@@ -125,7 +129,7 @@ fn durations_in_days(rows: &[JobRow], column: &str) -> Option<Note> {
 }
 
 /// Warns if four of five jobs that finished ran a tenth longer than their limits.
-fn overrun_limits(rows: &[JobRow], column: &str) -> Option<Note> {
+fn overrun_limits(rows: &JobRows, column: &str) -> Option<Note> {
     let pairs =
         || rows.iter().filter(|it| !it.has_failed).filter_map(|it| it.duration.zip(it.requested));
     let beyond = |factor: u64| {
@@ -144,11 +148,14 @@ fn overrun_limits(rows: &[JobRow], column: &str) -> Option<Note> {
 
 /// Warns of a long time with few arrivals before the first job ends. A query for a period also gives the old jobs that
 /// still ran in it, but not those that had ended.
-fn lead_in(rows: &[JobRow]) -> Option<Note> {
-    let ran = || rows.iter().filter(|it| it.run() != Run::Never);
-    let window =
-        ran().filter_map(|it| it.end.or(Some(it.start.or(it.submit)? + it.duration?))).min()?;
-    let times = || ran().filter_map(|it| it.submit);
+fn lead_in(rows: &JobRows) -> Option<Note> {
+    let (mut submits_us, mut window) = (Vec::with_capacity(rows.len()), None);
+    for job in rows.iter().filter(|job| job.run() != Run::Never) {
+        submits_us.extend(job.submit);
+        let end_us = job.end.or_else(|| Some(job.start.or(job.submit)? + job.duration?));
+        window = window.into_iter().chain(end_us).min();
+    }
+    let (window, times) = (window?, || submits_us.iter().copied());
     let (lead_us, rest_us) =
         (window.checked_sub(times().min()?)?, times().max()?.checked_sub(window)?);
     let early_count = times().filter(|&it| it < window).count();

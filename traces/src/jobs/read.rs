@@ -9,7 +9,6 @@ use cell::{Band, Priority};
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::history::ActEnd;
 use traces_model::place::Place;
 use traces_model::scale::priority_of;
 use traces_model::submissions::Run;
@@ -25,6 +24,8 @@ use super::eligible::EligibleColumn;
 use super::extra_columns::ExtraRows;
 use super::plausibility;
 use super::preset::{Extra, Preset};
+pub(crate) use super::row::JobRow;
+use super::rows::JobRows;
 use crate::format::Reader;
 use crate::job_fields::{
     ACCOUNT, AFTER, CPU, DEFAULTS, DISK, DURATION, ELIGIBLE, END, FEATURES, FIELDS, GANG, GPU,
@@ -36,103 +37,6 @@ use crate::machines::machine_table::{self, choices};
 /// Beginnings of the states of a job that did not finish.
 const FAILED: [&str; 10] =
     ["fail", "cancel", "kill", "time", "deadline", "boot", "node", "out", "preempt", "error"];
-
-/// A job as its row states it. Times are in microseconds.
-#[derive(Clone, Debug)]
-pub(crate) struct JobRow {
-    /// Position in [`Jobs::files`].
-    pub(crate) file: u32,
-    pub(crate) line: u64,
-    pub(crate) name: String,
-    /// Numbers in the [`Names`] of [`Jobs`].
-    pub(crate) user: u32,
-    pub(crate) account: u32,
-    pub(crate) partition: u32,
-    /// What it asks of its nodes, as Slurm's `--constraint` has it.
-    pub(crate) features: u32,
-    /// The type of GPU that it asks for, or several with bars between them.
-    pub(crate) gpu_type: Option<Box<str>>,
-    /// Rows of one service are tasks of one job.
-    pub(crate) service: u32,
-    /// Whether the rows of its service start together.
-    pub(crate) is_component: bool,
-    /// The machines that it ran on, as a host list of Slurm's.
-    pub(crate) hosts: u32,
-    /// When it entered the queue, which may be later than its submission.
-    pub(crate) submit: Option<u64>,
-    pub(crate) start: Option<u64>,
-    pub(crate) end: Option<u64>,
-    pub(crate) duration: Option<u64>,
-    /// What the job does if it has no duration.
-    pub(crate) otherwise: Run,
-    pub(crate) has_failed: bool,
-    pub(crate) requested: Option<u64>,
-    /// Of each task; of the whole job if that states its nodes.
-    pub(crate) milli_cpu: Option<u64>,
-    pub(crate) ram: Option<u64>,
-    pub(crate) milli_gpu: u64,
-    pub(crate) disk: u64,
-    pub(crate) tasks: u32,
-    pub(crate) nodes: u32,
-    /// `None`: only the parts of a job that spans nodes start together.
-    pub(crate) is_gang: Option<bool>,
-    /// Most tasks on one machine; 0 for any number.
-    pub(crate) per_machine: u32,
-    pub(crate) priority: Priority,
-    pub(crate) after: Vec<String>,
-    pub(crate) kind: u32,
-    /// The work, in the place of a duration.
-    pub(crate) steps: Option<u64>,
-    /// Least and greatest number of tasks of an elastic job.
-    pub(crate) bounds: Option<[u32; 2]>,
-    /// The job's row in [`Jobs::extra_columns`].
-    pub(crate) extra_row: Option<u32>,
-}
-
-impl JobRow {
-    /// Returns a job of one task in the production band, which nobody preempts.
-    pub(crate) fn new(line: u64, name: String) -> Self {
-        Self {
-            file: 0,
-            line,
-            name,
-            user: 0,
-            account: 0,
-            partition: 0,
-            features: 0,
-            gpu_type: None,
-            service: 0,
-            is_component: false,
-            hosts: 0,
-            submit: None,
-            start: None,
-            end: None,
-            duration: None,
-            otherwise: Run::Unmeasured,
-            has_failed: false,
-            requested: None,
-            milli_cpu: None,
-            ram: None,
-            milli_gpu: 0,
-            disk: 0,
-            tasks: 1,
-            nodes: 1,
-            is_gang: None,
-            per_machine: 0,
-            priority: priority_of(Band::Production),
-            after: Vec::new(),
-            kind: 0,
-            steps: None,
-            bounds: None,
-            extra_row: None,
-        }
-    }
-
-    pub(crate) fn run(&self) -> Run {
-        let end = if self.has_failed { ActEnd::Fail } else { ActEnd::Finish };
-        self.steps.or(self.duration).map_or(self.otherwise, |work_us| Run::Ends { work_us, end })
-    }
-}
 
 /// Names by their numbers. Number 0 is the lack of a name. The map is never iterated.
 #[derive(Debug)]
@@ -160,7 +64,7 @@ pub(crate) struct Jobs {
     /// The file, or the folder of the files.
     pub(crate) file: Arc<str>,
     files: Vec<Arc<str>>,
-    pub(crate) rows: Vec<JobRow>,
+    pub(crate) rows: JobRows,
     pub(crate) users: Names,
     pub(crate) accounts: Names,
     pub(crate) partitions: Names,
@@ -196,7 +100,7 @@ impl Jobs {
         Self {
             files: vec![file.clone()],
             file,
-            rows: Vec::new(),
+            rows: JobRows::default(),
             users: names("unknown"),
             accounts: names("unknown"),
             partitions: names(""),
@@ -343,10 +247,6 @@ impl Jobs {
         let jobs = self;
         jobs.has_ids = has(ID);
         jobs.has_waits = has(SUBMIT) && has(START) && (jobs.has_waits || file_number == 0);
-        // Too large a reservation costs nothing until it is used.
-        let _ = jobs
-            .rows
-            .try_reserve(usize::try_from(records.rows.stated_count().unwrap_or(0)).unwrap_or(0));
         let mut count = jobs.rows.len() as u64;
         let chosen = [CPU, RAM, GPU, NODES, DURATION, GPU_TYPE]
             .map(|at| user.iter().any(|it| it.field == FIELDS[at].name));
@@ -414,7 +314,7 @@ impl Jobs {
             eligible.read(records, mapping, &job, jobs.rows.len(), examiner)?;
             job.extra_row = Some(jobs.extra_columns.add_row(records, &unread, mapping.order));
             jobs.rows.push(job);
-            Ok(())
+            jobs.rows.check()
         })?;
         eligible.apply(jobs, &file.label, examiner);
         Ok(columns)

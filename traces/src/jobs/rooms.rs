@@ -1,6 +1,6 @@
 //! Where each job may run: the machines of its partition that have its features and its type of GPU.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Constraint, Machine};
 use traces_model::examiner::Examiner;
@@ -23,9 +23,9 @@ const UNKNOWN_GPUS: &str = "jobs that ask for a GPU type which no machine is kno
 /// Marks the machines for each requested type of GPU, and returns the constraints.
 fn gpu_rules(machines: &mut [Machine], jobs: &Jobs) -> BTreeMap<Box<str>, Constraint> {
     let mut rules = BTreeMap::new();
-    for request in jobs.rows.iter().filter_map(|job| job.gpu_type.as_ref()) {
-        if !rules.contains_key(request) && rules.len() < features::COUNT_MAX {
-            rules.insert(request.clone(), gpu_types::mark(machines, request));
+    for request in jobs.rows.iter().filter_map(|job| job.gpu_type.clone()) {
+        if !rules.contains_key(&request) && rules.len() < features::COUNT_MAX {
+            rules.insert(request.clone(), gpu_types::mark(machines, &request));
         }
     }
 
@@ -54,8 +54,9 @@ impl Rooms {
             examiner.tell(&jobs.file, Note::OverlappingPartitions { first, second });
         }
         let mut rooms = BTreeMap::new();
-        for at in 0..jobs.rows.len() {
-            let JobRow { partition, features, .. } = jobs.rows[at];
+        let mut without_features = BTreeSet::new();
+        for job in jobs.rows.iter() {
+            let JobRow { partition, features, .. } = *job;
             let name = if is_one_pool { "" } else { &names[partition as usize] };
             rooms.entry([partition, 0]).or_insert_with(|| partitions.room(name));
             if features == 0 {
@@ -75,14 +76,23 @@ impl Rooms {
                     "jobs with features that are too many or have counts of nodes, which may run anywhere"
                 }
             };
-            jobs.remark(examiner, FindingKind::OrphanConstraint, rows, &jobs.rows[at]);
-            jobs.rows[at].features = 0;
+            jobs.remark(examiner, FindingKind::OrphanConstraint, rows, &job);
+            without_features.insert([partition, features]);
+        }
+        if !without_features.is_empty() {
+            jobs.rows.change(|job| {
+                if without_features.contains(&[job.partition, job.features]) {
+                    job.features = 0;
+                }
+            });
         }
 
         let mut by_gpu_type: BTreeMap<Box<str>, ByWish> = BTreeMap::new();
         let mut knows_types = BTreeMap::new();
-        for at in 0..jobs.rows.len() {
-            let job @ &JobRow { partition, features, .. } = &jobs.rows[at];
+        let mut without_type = BTreeSet::new();
+        let row_count = if gpu_rules.is_empty() { 0 } else { jobs.rows.len() };
+        for (position, job) in jobs.rows.iter().enumerate().take(row_count) {
+            let JobRow { partition, features, .. } = *job;
             let Some(request) = &job.gpu_type else { continue };
             let find_room = || {
                 let of_features = rules.get(features as usize).and_then(Option::as_ref);
@@ -97,7 +107,7 @@ impl Rooms {
                 .entry([partition, features])
                 .or_insert_with(find_room);
             let Some(for_any_gpu) = &rooms[&[partition, features]] else {
-                jobs.rows[at].gpu_type = None;
+                without_type.insert(position);
                 continue;
             };
             let is_usable = |machine: &&Machine| {
@@ -107,9 +117,17 @@ impl Rooms {
             if room.is_none()
                 && !*knows_types.entry([partition, features]).or_insert_with(are_types_known)
             {
-                jobs.remark(examiner, FindingKind::OrphanConstraint, UNKNOWN_GPUS, job);
-                jobs.rows[at].gpu_type = None;
+                jobs.remark(examiner, FindingKind::OrphanConstraint, UNKNOWN_GPUS, &job);
+                without_type.insert(position);
             }
+        }
+        if !without_type.is_empty() {
+            let mut positions = 0..;
+            jobs.rows.change(|job| {
+                let loses_type =
+                    positions.next().is_some_and(|position| without_type.contains(&position));
+                job.gpu_type.take_if(|_| loses_type);
+            });
         }
         Self { for_any_gpu: rooms, by_gpu_type }
     }

@@ -1,5 +1,6 @@
 //! Warns of jobs that miss a machine size only because its GB are 10⁹ bytes. Providers often write GB for GiB.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use cell::{Cell, Machine};
@@ -7,7 +8,7 @@ use warnings::{MachineSource, Note};
 
 /// What one task of a job asks for.
 pub(crate) struct Request<'a> {
-    pub(crate) job: &'a str,
+    pub(crate) job: Cow<'a, str>,
     pub(crate) milli_cpu: u64,
     pub(crate) bytes: u64,
 }
@@ -17,7 +18,7 @@ impl<'a> Request<'a> {
     pub(crate) fn all_of(cell: &'a Cell) -> impl Iterator<Item = Self> {
         cell.jobs.iter().filter_map(|job| {
             let limit = job.tasks.first()?.limit;
-            Some(Self { job: &job.name, milli_cpu: limit.cpu.0, bytes: limit.ram.0 })
+            Some(Self { job: Cow::Borrowed(&job.name), milli_cpu: limit.cpu.0, bytes: limit.ram.0 })
         })
     }
 }
@@ -50,7 +51,7 @@ pub(crate) fn near_misses<'a>(
     });
     let (first, size) = misses.next()?;
     Some(Note::NearMisses {
-        job: first.job.to_owned(),
+        job: first.job.into_owned(),
         gib: first.bytes as f64 / f64::from(1 << 30),
         gb: size as f64 / 1e9,
         other_job_count: misses.count(),

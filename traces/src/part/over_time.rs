@@ -1,21 +1,35 @@
 //! A random part of a cell over time, for replays.
 
 use cell::{Cell, Job};
-use traces_model::history::{Decision, DecisionKind, History, Life, Outside, TaskNumber, What};
+use traces_model::error::TraceError;
+use traces_model::history::pieces::{Numbering, Piece};
+use traces_model::history::{Decision, DecisionKind, Life, Outside, TaskNumber, What};
 
 use super::Part;
+use crate::stream::Recording;
 
 /// Draws the part with these machines. All versions of a task stay together.
 ///
 /// The history must have been read without following parents: a job and its controller are rarely
 /// kept together, so that its tasks have to come at their recorded times.
-pub(crate) fn draw(mut history: History, machine_count: usize, seed: u64) -> History {
-    let part = Part::new(&history.cell.machines, machine_count, seed);
+pub(crate) fn draw(
+    whole: Recording,
+    machine_count: usize,
+    seed: u64,
+) -> Result<Recording, TraceError> {
+    let (part, numbering) =
+        (Part::new(&whole.history.cell.machines, machine_count, seed), whole.numbering()?);
+    whole.change(&mut |piece| draw_from(piece.unfolded(), &part, &numbering))
+}
+
+fn draw_from(mut piece: Piece, part: &Part, numbering: &Numbering) -> Piece {
+    let history = &mut piece.history;
     let first_of = history.first_versions();
     let mut new_numbers: Vec<Option<TaskNumber>> = Vec::with_capacity(first_of.len());
     let mut next = 0;
     let mut jobs: Vec<Job> = Vec::new();
-    for (index, job) in history.cell.jobs.iter().enumerate() {
+    for job in history.cell.jobs.iter() {
+        let index = piece.folds.get(new_numbers.len()).map_or(0, |fold| numbering.job(fold.place));
         let mut tasks = Vec::new();
         for task in &job.tasks {
             let number = new_numbers.len();
@@ -63,6 +77,8 @@ pub(crate) fn draw(mut history: History, machine_count: usize, seed: u64) -> His
         };
         Some(Decision { task: task(decision.task)?, kind, ..*decision })
     };
+    let mut decisions = history.decisions.iter();
+    piece.decision_ranks.retain(|_| decisions.next().and_then(decided).is_some());
     history.decisions = history.decisions.iter().filter_map(decided).collect();
     history.log.starts = Default::default();
     history.absent = history.absent.iter().filter_map(|&id| machine(id)).collect();
@@ -70,5 +86,6 @@ pub(crate) fn draw(mut history: History, machine_count: usize, seed: u64) -> His
     history.lives = lives;
     history.outside = outside;
     history.renumber();
-    history
+    piece.retain_folds(&new_numbers);
+    piece
 }

@@ -45,6 +45,7 @@ use self::header::Size;
 use crate::format::Reader;
 use crate::machines::cluster::of_cluster;
 use crate::machines::{self, Partitions, Room};
+use crate::memory::Need;
 use crate::reading::MachineForm;
 
 const COLUMNS: &[&str] = &[
@@ -154,18 +155,30 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     // All tasks are counted before any is made.
     let mut task_count = 0;
     for line in lines.iter().filter(|line| line.submitted_us <= reader.options.until_us) {
-        task_count += u64::from(line.processor_count.filter(|_| !pools).unwrap_or(1));
+        let own_count = u64::from(line.processor_count.filter(|_| !pools).unwrap_or(1));
+        task_count += own_count;
         log.submissions
-            .check_room(task_count)
+            .check_room(if reader.holding.is_whole() { task_count } else { own_count })
             .map_err(|it| line.place.field(COLUMNS[ALLOCATED], it))?;
     }
-    log.submissions.reserve(task_count).map_err(|problem| source.error(problem))?;
+    let mut writer = reader.writer_if(task_count > reader.holding.sizes().whole_task_count);
+    if writer.is_none() {
+        Need::of_new(task_count, reader.holding.held()).check(&source.given)?;
+    }
     let partitions = Partitions::of(&machines);
     let mut rooms = BTreeMap::new();
-    for line in lines {
-        let partition =
-            line.partition.clone().filter(|_| asked.partition.is_some()).unwrap_or_default();
-        match rooms.entry(partition).or_insert_with_key(|name| partitions.room(name)) {
+    let partition_of = |line: &Line| {
+        line.partition.clone().filter(|_| asked.partition.is_some()).unwrap_or_default()
+    };
+    for line in &lines {
+        let room = rooms.entry(partition_of(line)).or_insert_with_key(|name| partitions.room(name));
+        if room.is_some() && line.submitted_us <= reader.options.until_us {
+            log.submissions.foresee(priority(), line.run(&mut |_, _| {}));
+        }
+    }
+    let (mut places, last_relatives) = (0.., last_relatives(&lines));
+    for (position, line) in lines.into_iter().enumerate() {
+        match &rooms[&partition_of(&line)] {
             Some(room) => log.add(line, (room, &asked), &mut reader.examiner),
             None => {
                 let jobs = "jobs of partitions without machines, left out";
@@ -174,7 +187,20 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
                 });
             }
         }
+        let is_last = position + 1 == last_relatives.len();
+        if let Some(writer) = writer.as_mut().filter(|_| last_relatives[position] == position)
+            && (is_last || writer.is_complete(log.submissions.fold_count()))
+        {
+            let mut piece = log.submissions.take_piece(places.by_ref());
+            let ids = piece.history.lives.iter().map(|life| life.key.job);
+            let requested_us = ids.filter_map(|id| Some((id, *log.requested_us.get(&id)?)));
+            piece.history.requested_us = BTreeMap::from_iter(requested_us).into();
+            piece.history.gangs = true;
+            writer.add(piece)?;
+            log.jobs.clear();
+        }
     }
+    reader.stream = writer;
     machines.into_iter().for_each(|machine| log.submissions.add_machine(machine, 0));
     let mut history = log.submissions.finish(&source.given)?;
     let said = history.log.set_starts(log.starts, log.ran_count);
@@ -183,6 +209,24 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     history.nodes = nodes.into();
     history.requested_us = log.requested_us.into();
     Ok(history)
+}
+
+fn priority() -> Priority {
+    Priority::new(PRIORITY).expect("a valid priority")
+}
+
+/// Returns for each line the last one that follows it or an earlier line, or else the line itself.
+fn last_relatives(lines: &[Line]) -> Vec<usize> {
+    let followers =
+        lines.iter().enumerate().filter_map(|(position, line)| Some((line.follows?.0, position)));
+    // Never iterated.
+    let last_follower: HashMap<u32, usize> = followers.collect();
+    let mut last = 0;
+    let reach = |(position, line): (usize, &Line)| {
+        last = last.max(position).max(last_follower.get(&line.number).copied().unwrap_or(0));
+        last
+    };
+    lines.iter().enumerate().map(reach).collect()
 }
 
 fn pool_of(nodes: &[Machine]) -> Machine {
@@ -408,12 +452,12 @@ impl Log {
             unstated,
             ..Resources::default()
         };
-        let priority = Priority::new(PRIORITY).expect("a valid priority");
-        let first = self.submissions.add(
+        let first = self.submissions.add_folded(
             Job {
                 constraints: room.constraints.clone(),
-                ..job_of_alike(number.to_string(), user, priority, task_count, limit)
+                ..job_of_alike(number.to_string(), user, priority(), 1, limit)
             },
+            task_count,
             Submission {
                 number: number.into(),
                 at_us: submitted_us,

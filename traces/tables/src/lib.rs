@@ -4,6 +4,7 @@
 //! Each module builds on the ones before it:
 //!
 //! - [`rows`]: values, names and limits that all tables share.
+//! - [`progress`]: how far long work has come.
 //! - [`input`]: finds, reads, unpacks and hashes files.
 //! - [`table`]: reads CSV files.
 //! - [`records`]: reads rows with named columns from CSV, JSON or Parquet.
@@ -16,6 +17,7 @@
 
 pub mod input;
 pub mod mapped;
+pub mod progress;
 pub mod records;
 pub mod rows;
 pub mod table;

@@ -110,6 +110,11 @@ pub trait Rows {
         None
     }
 
+    /// Returns the bytes that have been read, up to the length of the text, if the file is a text that is read in order.
+    fn bytes_read(&self) -> Option<std::ops::Range<usize>> {
+        None
+    }
+
     /// Whether the file states the type of each column, so that digits in a column of text are meant as text.
     fn has_types(&self) -> bool {
         false

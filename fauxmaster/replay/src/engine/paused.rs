@@ -45,6 +45,35 @@ impl Paused {
         self.kernel.tasks.iter().filter(is_alive).map(|saved| saved.number)
     }
 
+    /// Returns the tasks of the last stretch's history that later stretches must have: those that are alive or awaited, and
+    /// those of jobs that are not closed. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needed(&self, history: &History) -> Vec<TaskNumber> {
+        let blocked = self
+            .kernel
+            .tasks
+            .iter()
+            .filter(|saved| saved.task.is_blocked && saved.task.phase() == Phase::Absent);
+        let expected = self.kernel.expected.iter().map(|event| event.task);
+        let is_open = |&first: &TaskNumber| {
+            self.kernel.record.jobs.open.contains_key(&history.lives[first as usize].key.job)
+        };
+        let of_open_jobs = history.first_numbers().iter().copied().filter(is_open);
+        self.alive()
+            .chain(blocked.map(|saved| saved.number))
+            .chain(expected)
+            .chain(of_open_jobs)
+            .collect()
+    }
+
+    /// Returns [`Stretches::groups`](crate::Stretches::groups) at the end of the stretch. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn groups(&self) -> &[[u64; 2]] {
+        &self.groups
+    }
+
     /// Gives all tasks the numbers of the next stretch. Tasks without one are forgotten.
     pub fn renumber(&mut self, new: impl Fn(TaskNumber) -> Option<TaskNumber>) {
         self.kernel.renumber(&new);

@@ -1,9 +1,9 @@
 //! Replays of histories that come in stretches, because they are too long for the memory, or because
 //! the replay is to go on another day.
 
-use cell::Cell;
 use scheduler::PassOptions;
 use traces_model::history::History;
+use traces_model::history::pieces::Piece;
 
 use super::paused::Paused;
 use super::{End, Engine};
@@ -37,15 +37,26 @@ pub trait Stretches {
         Vec::new()
     }
 
-    /// Calls `visit` with parts that have all tasks, if the first stretch does not stand for these.
+    /// Calls `visit` with pieces that have all tasks, if the first stretch does not stand for these.
     #[doc(hidden)]
-    fn each_cell(&self, _visit: &mut dyn FnMut(&Cell)) {}
+    fn each_piece(&self, _visit: &mut dyn FnMut(&Piece)) {}
 
-    /// Whether each stretch has the whole history, so that a drain knows in each whether more arrives.
+    /// Does the same as [`Stretches::next`], and says what is known about later stretches.
     #[doc(hidden)]
-    fn is_whole(&self) -> bool {
-        false
+    fn next_known(&mut self, paused: Option<&mut Paused>) -> Option<KnownStretch<'_>> {
+        Some(KnownStretch { stretch: self.next(paused)?, has_all_arrivals: false, failure: None })
     }
+}
+
+/// A stretch, and what is known about the later ones.
+#[derive(Clone, Copy, Debug)]
+pub struct KnownStretch<'a> {
+    /// The stretch.
+    pub stretch: Stretch<'a>,
+    /// Whether no later stretch has tasks that this one lacks, so that a drain may end in it.
+    pub has_all_arrivals: bool,
+    /// Why there is no next stretch. This is then the stretch before, and the replay ends where it is.
+    pub failure: Option<&'a str>,
 }
 
 /// A whole history, with a pause after every `pause_every_us`.
@@ -58,8 +69,8 @@ pub struct Whole<'a> {
 }
 
 impl Stretches for Whole<'_> {
-    fn is_whole(&self) -> bool {
-        true
+    fn next_known(&mut self, paused: Option<&mut Paused>) -> Option<KnownStretch<'_>> {
+        Some(KnownStretch { stretch: self.next(paused)?, has_all_arrivals: true, failure: None })
     }
 
     fn next(&mut self, paused: Option<&mut Paused>) -> Option<Stretch<'_>> {
@@ -177,18 +188,21 @@ impl<'s> Replay<'s> {
         end_us: Option<u64>,
         watch: &mut dyn Watch,
     ) -> Result<Option<(Replayed, Efficiency)>, Failure> {
-        let is_whole = self.stretches.is_whole();
         let mut charges =
             (self.paused.is_none() && !self.options.is_unlimited).then(Charges::default);
         if let Some(charges) = &mut charges {
-            self.stretches.each_cell(&mut |cell| charges.add(cell, self.options.accounting));
+            self.stretches.each_piece(&mut |piece| {
+                let counts = piece.folds.iter().map(|fold| fold.count as usize);
+                charges.add(&piece.history.cell, counts, self.options.accounting);
+            });
         }
-        let stretch = self.stretches.next(self.paused.as_mut()).expect("the history goes on");
+        let KnownStretch { stretch, has_all_arrivals, failure } =
+            self.stretches.next_known(self.paused.as_mut()).expect("the history goes on");
         let original = stretch.history;
         let end_us = end_us.unwrap_or(u64::MAX);
         let until_us = stretch.until_us.min(end_us);
         if let Some(charges) = charges.as_mut().filter(|charges| charges.is_empty()) {
-            charges.add(&original.cell, self.options.accounting);
+            charges.add(&original.cell, std::iter::repeat(1), self.options.accounting);
         }
         let large_task = charges.map(|charges| charges.large_task());
         watch.begins(original);
@@ -211,7 +225,12 @@ impl<'s> Replay<'s> {
                 engine.kernel.inherit_watchdog(watchdog);
             }
 
-            let end = engine.run(until_us, is_whole);
+            engine.failure = failure.map(str::to_owned);
+            let end = if failure.is_some() {
+                End::Replay
+            } else {
+                engine.run(until_us, has_all_arrivals)
+            };
             self.now_us = engine.kernel.now_us();
             if end == End::Replay || end == End::Stretch && until_us >= original.end_us.min(end_us)
             {

@@ -91,6 +91,13 @@ impl<'a, 'w> Kernel<'a, 'w> {
         if let Some(time_us) = saved.next_pass_us {
             kernel.agenda.request_pass(time_us);
         }
+        if let Some(next) = history
+            .decisions
+            .get(kernel.decision_count)
+            .filter(|_| kernel.setup.scenario.is_recorded)
+        {
+            kernel.agenda.request_pass(next.time_us);
+        }
 
         for &SavedTask { number, task } in &saved.tasks {
             kernel.tasks.restore(number, task);

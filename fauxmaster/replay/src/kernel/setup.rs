@@ -6,7 +6,7 @@ use cell::queue::Rack;
 use cell::{JobId, TaskId};
 use scheduler::own::Hooks;
 use scheduler::queue::{Gang, Named, discipline_of};
-use traces_model::history::{DecisionKind, History, Life, TaskNumber};
+use traces_model::history::{History, Life, TaskNumber};
 use traces_model::usage::Usage;
 
 use crate::options::Options;
@@ -67,7 +67,7 @@ impl<'a> Setup<'a> {
             discipline: discipline_of(&scenario.queueing.settings)
                 .expect("the scenario names a discipline that exists"),
             speed_classes,
-            knows_machines: !scenario.is_recorded || has_recorded_machines(history),
+            knows_machines: !scenario.is_recorded || history.totals().has_recorded_machines(),
             scenario,
         }
     }
@@ -200,11 +200,4 @@ impl<'a> Setup<'a> {
             .as_ref()
             .is_some_and(|classes| classes.profile(job).task_counts.is_some())
     }
-}
-
-/// Whether the machines of at least 99 % of the recorded decisions are in the cell.
-fn has_recorded_machines(history: &History) -> bool {
-    let unknown =
-        history.decisions.iter().filter(|decision| decision.kind == DecisionKind::Place(None));
-    unknown.count() * 100 <= history.decisions.len()
 }

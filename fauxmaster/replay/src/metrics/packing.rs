@@ -85,11 +85,19 @@ pub(crate) struct LargeTask {
 pub(crate) struct Charges([BTreeMap<u64, usize>; 3]);
 
 impl Charges {
-    pub(crate) fn add(&mut self, cell: &Cell, accounting: Accounting) {
-        for (.., task) in cell.tasks().filter(|(_, job, _)| !job.tied_to_machines) {
+    /// Adds the tasks of a cell, each of which stands for so many.
+    pub(crate) fn add(
+        &mut self,
+        cell: &Cell,
+        counts: impl Iterator<Item = usize>,
+        accounting: Accounting,
+    ) {
+        for ((.., task), count) in
+            cell.tasks().zip(counts).filter(|((_, job, _), _)| !job.tied_to_machines)
+        {
             let Resources { cpu, ram, gpu, .. } = accounting.charge(task);
             for (counts, amount) in self.0.iter_mut().zip([cpu.0, ram.0, gpu.total().0]) {
-                *counts.entry(amount).or_default() += 1;
+                *counts.entry(amount).or_default() += count;
             }
         }
     }
@@ -148,7 +156,7 @@ impl PackedCell {
     #[must_use]
     pub fn of(snapshot: &Snapshot<'_>) -> Self {
         let mut charges = Charges::default();
-        charges.add(snapshot.cell(), snapshot.accounting());
+        charges.add(snapshot.cell(), std::iter::repeat(1), snapshot.accounting());
         let mut gauge = Gauge::new(snapshot.machine_count(), charges.large_task());
         let packing = gauge.read(snapshot).into_packing(|millionths| millionths as f64);
         Self { packing, stranded: gauge.stranded() }

@@ -6,7 +6,7 @@ use cell::JobId;
 use traces_model::history::{Arrival, History, Outside, TaskNumber, What};
 
 use super::lifetimes::Lifetimes;
-use crate::groups::{groups, small, task_of};
+use crate::groups::{groups, small};
 
 /// The recording and its groups.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl Recording {
         }
         let group_at = |task: TaskNumber| position_of[&group_of[task as usize]];
         for outside in &history.outside {
-            if let Some(task) = task_of(outside.what) {
+            if let Some(task) = outside.what.task() {
                 let group = &mut of_groups[group_at(task)];
                 group.first_us = group.first_us.min(outside.time_us);
                 group.outside.push(*outside);

@@ -58,9 +58,10 @@ struct TaskFields {
     exact_priority: Option<Priority>,
 }
 
-#[derive(Serialize, Deserialize)]
+/// For `#[serde(with)]` on [`Amounts`].
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(remote = "Amounts")]
-struct AmountFields {
+pub struct AmountFields {
     #[serde(deserialize_with = "milli_cpu")]
     cpu: Option<MilliCpu>,
     #[serde(deserialize_with = "bytes")]

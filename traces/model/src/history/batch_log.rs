@@ -222,7 +222,7 @@ impl History {
     /// Whether it has the schedule of its own scheduler, as decisions or as starts.
     #[must_use]
     pub fn has_recorded_schedule(&self) -> bool {
-        !self.decisions.is_empty() || !self.log.starts.is_empty()
+        !self.log.starts.is_empty() || self.totals().has_decisions()
     }
 
     /// Makes a decision for each task of the recorded starts, which takes too much memory to do for every replay. Returns

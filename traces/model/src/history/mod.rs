@@ -10,6 +10,7 @@
 mod bare_rows;
 mod batch_log;
 pub mod daemons;
+pub mod pieces;
 pub mod stored;
 mod timeline;
 
@@ -105,6 +106,8 @@ pub struct History {
     first_numbers: Vec<TaskNumber>,
     /// The notes behind the findings of `doctor`.
     notes: Notes,
+    /// What is known of the whole trace, if the history has only some of its jobs.
+    whole: Option<pieces::Whole>,
 }
 
 /// The life of a task, as far as the task itself decides about it.
@@ -285,6 +288,7 @@ impl History {
             generator: None,
             doctor: Doctor::default(),
             notes: Notes::default(),
+            whole: None,
             sha256: String::new(),
         }
     }

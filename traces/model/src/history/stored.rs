@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::doctor::{Doctor, StoredDoctor};
 use crate::extended_doctor::Notes;
 
+use crate::history::pieces::Whole;
 use crate::history::{Act, BatchLog, Decision, Family, History, Life, Outside, TaskNumber};
 use crate::kinship::Kinship;
 use crate::usage::Usage;
@@ -46,6 +47,8 @@ pub struct StoredHistory {
     sha256: String,
     first_numbers: Vec<TaskNumber>,
     notes: Notes,
+    #[serde(skip)]
+    whole: Option<Whole>,
 }
 
 #[derive(Serialize, Deserialize)]

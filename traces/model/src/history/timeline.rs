@@ -244,6 +244,11 @@ impl History {
     /// without machines, and have only the rest of their work to do.
     #[doc(hidden)]
     pub fn begin_at(&mut self, from_us: u64) {
+        self.begin_and_renumber(from_us);
+    }
+
+    /// Does the same, and returns the new number of each task.
+    pub(super) fn begin_and_renumber(&mut self, from_us: u64) -> Vec<Option<TaskNumber>> {
         self.advance_daemons(from_us);
         let timeline = Timeline::of(self);
         let Timeline { first_of, arrives_us, ends_us, family_kills } = &timeline;
@@ -321,9 +326,10 @@ impl History {
         self.outside
             .extend(kills.map(|&(time_us, task)| Outside { time_us, what: What::Kill(task) }));
         self.outside.sort_unstable();
-        self.retain_tasks(&is_kept);
+        let numbers = self.retain_tasks(&is_kept);
         (self.begin_us, self.absent) = (from_us, absent.into_iter().collect());
         self.end_at(self.end_us);
+        numbers
     }
 
     /// Gives a task acts of its own, without the first so many microseconds.

@@ -40,6 +40,56 @@ pub struct Usage {
     curves_of_windows: OnceLock<Curves>,
 }
 
+/// A task with the CPU and the memory that it used in a window, in [`PARTS_OF_ONE`].
+pub type UsageRow = (TaskKey, [u32; 2]);
+
+/// Converts milli-CPU and bytes to [`PARTS_OF_ONE`].
+#[must_use]
+pub fn parts_of([cpu, ram]: [u64; 2]) -> [u32; 2] {
+    let parts = |amount: u64, of_one: u64| {
+        let parts = (u128::from(amount) * u128::from(PARTS_OF_ONE)).div_ceil(of_one.into());
+        u32::try_from(parts).unwrap_or(u32::MAX)
+    };
+    [parts(cpu, scale::CPU_OF_ONE), parts(ram, scale::BYTES_OF_ONE)]
+}
+
+/// Sorts the rows of a window. A task that began again has several rows, and its reservation has to cover the largest.
+pub fn merge_rows(rows: &mut Vec<UsageRow>) {
+    rows.sort_unstable();
+    rows.dedup_by(|(task, used), (kept_task, kept)| {
+        if task == kept_task {
+            *kept = [0, 1].map(|resource| kept[resource].max(used[resource]));
+        }
+        task == kept_task
+    });
+}
+
+/// The sums over some rows of a task.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Sums {
+    row_count: u64,
+    used: [u64; 2],
+}
+
+impl Sums {
+    /// Adds a row.
+    pub fn add_row(&mut self, used: [u32; 2]) {
+        self.add(Self { row_count: 1, used: used.map(u64::from) });
+    }
+
+    /// Adds the sums over other rows.
+    pub fn add(&mut self, other: Self) {
+        self.row_count += other.row_count;
+        self.used = [0, 1].map(|resource| self.used[resource] + other.used[resource]);
+    }
+
+    /// Returns the mean of at least one row.
+    #[must_use]
+    pub fn mean(&self) -> [u32; 2] {
+        self.used.map(|sum| u32::try_from(sum / self.row_count).expect("a mean of such numbers"))
+    }
+}
+
 /// Readings that are finer than windows, which a power that is not linear needs: for each job, the times from which it uses so
 /// many micro-cores, and then its end.
 pub(crate) type Fragments = BTreeMap<u64, Vec<(u64, u64)>>;
@@ -48,13 +98,7 @@ impl Usage {
     /// Takes the milli-CPU and bytes that tasks used, by the numbers of the windows.
     #[doc(hidden)]
     pub fn of_windows(rows: impl Iterator<Item = (u64, TaskKey, [u64; 2])>) -> Self {
-        let parts = |amount: u64, of_one: u64| {
-            let parts = (u128::from(amount) * u128::from(PARTS_OF_ONE)).div_ceil(of_one.into());
-            u32::try_from(parts).unwrap_or(u32::MAX)
-        };
-        Self::of_parts(rows.map(|(window, task, [cpu, ram])| {
-            (window, task, [parts(cpu, scale::CPU_OF_ONE), parts(ram, scale::BYTES_OF_ONE)])
-        }))
+        Self::of_parts(rows.map(|(window, task, used)| (window, task, parts_of(used))))
     }
 
     /// Returns what [`Usage::of_parts`] takes.
@@ -71,29 +115,27 @@ impl Usage {
         rows.for_each(|(window, task, used)| {
             usage.windows.entry(window).or_default().push((task, used))
         });
-        let mut sums: BTreeMap<TaskKey, (u64, [u64; 2])> = BTreeMap::new();
-        for tasks in usage.windows.values_mut() {
-            // A task that began again has several rows. Its reservation has to cover the largest.
-            tasks.sort_unstable();
-            tasks.dedup_by(|next, kept| {
-                let is_same = next.0 == kept.0;
-                if is_same {
-                    kept.1 = [0, 1].map(|resource| kept.1[resource].max(next.1[resource]));
-                }
-                is_same
-            });
-            for (task, used) in tasks {
-                let (count, sum) = sums.entry(*task).or_default();
-                *count += 1;
-                *sum = [0, 1].map(|resource| sum[resource] + u64::from(used[resource]));
-            }
+        usage.windows.values_mut().for_each(merge_rows);
+        Self::of_merged(usage.windows)
+    }
+
+    /// Takes all windows of a table, each with its rows [merged](merge_rows).
+    #[doc(hidden)]
+    pub fn of_merged(windows: BTreeMap<u64, Vec<UsageRow>>) -> Self {
+        let mut sums: BTreeMap<TaskKey, Sums> = BTreeMap::new();
+        for &(task, used) in windows.values().flatten() {
+            sums.entry(task).or_default().add_row(used);
         }
-        let mean = |(task, (count, sum)): (TaskKey, (u64, [u64; 2]))| {
-            let mean = sum.map(|sum| u32::try_from(sum / count).expect("a mean of such numbers"));
-            (task, mean)
-        };
-        usage.means = sums.into_iter().map(mean).collect();
-        usage
+        Self::of_some(windows, sums.into_iter().map(|(task, sums)| (task, sums.mean())).collect())
+    }
+
+    /// Takes some windows of a table, and the means of some tasks over all of it. It answers for those tasks in those windows.
+    #[doc(hidden)]
+    pub fn of_some(
+        windows: BTreeMap<u64, Vec<UsageRow>>,
+        means: BTreeMap<TaskKey, [u32; 2]>,
+    ) -> Self {
+        Self { windows, means, ..Self::default() }
     }
 
     #[doc(hidden)]
@@ -153,9 +195,10 @@ impl Usage {
 
     /// Makes curves that agree with [`Usage::of`]: outside its windows a task uses its mean.
     fn windows_as_curves(&self) -> Curves {
-        let mut by_task: BTreeMap<TaskKey, Vec<UsageStep>> = BTreeMap::new();
+        let means = self.means.iter().map(|(&task, &mean)| (task, vec![step(0, mean)]));
+        let mut by_task: BTreeMap<TaskKey, Vec<UsageStep>> = means.collect();
         for (window, task, used) in self.parts() {
-            let steps = by_task.entry(task).or_insert_with(|| vec![step(0, self.means[&task])]);
+            let Some(steps) = by_task.get_mut(&task) else { continue };
             let mean = steps[steps.len() - 1];
             let time_us = window.saturating_mul(WINDOW_US);
             steps.pop_if(|last| last.time_us == time_us);

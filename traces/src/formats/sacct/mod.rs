@@ -224,8 +224,9 @@ fn censor_running(jobs: &mut Jobs) {
     let last = |job: &JobRow| {
         job.end.or(job.start.map(|it| it + job.duration.unwrap_or(0))).max(job.submit)
     };
-    let dumped_us = jobs.rows.iter().filter_map(last).max();
-    for job in jobs.rows.iter_mut().filter(|it| it.otherwise == Run::Endless) {
+    let rows = jobs.rows.hold();
+    let dumped_us = rows.iter().filter_map(last).max();
+    for job in rows.iter_mut().filter(|it| it.otherwise == Run::Endless) {
         (job.end, job.duration) = (dumped_us, None);
     }
 }
@@ -233,12 +234,13 @@ fn censor_running(jobs: &mut Jobs) {
 /// Keeps one row of each run. `sacct` lists all jobs that lived in its period, so joined dumps overlap; the row that has
 /// an end knows more. A job that was requeued has several starts.
 fn drop_repeated(jobs: &mut Jobs, examiner: &mut Examiner) {
-    let mut order: Vec<usize> = (0..jobs.rows.len()).collect();
-    let key = |at: usize| (&jobs.rows[at].name, jobs.rows[at].start.is_none(), jobs.rows[at].start);
-    order.sort_by_key(|&at| (key(at), jobs.rows[at].end.is_none()));
+    let mut all = std::mem::take(jobs.rows.hold());
+    let mut order: Vec<usize> = (0..all.len()).collect();
+    let key = |at: usize| (&all[at].name, all[at].start.is_none(), all[at].start);
+    order.sort_by_key(|&at| (key(at), all[at].end.is_none()));
     let mut is_kept = vec![true; order.len()];
     for pair in order.windows(2) {
-        let (first, second) = (&jobs.rows[pair[0]], &jobs.rows[pair[1]]);
+        let (first, second) = (&all[pair[0]], &all[pair[1]]);
         // In the earlier dump it may still have waited.
         let has_waited =
             second.start.is_none() && second.end.is_none() && first.start >= second.submit;
@@ -255,22 +257,24 @@ fn drop_repeated(jobs: &mut Jobs, examiner: &mut Examiner) {
         }
     }
     let mut is_kept = is_kept.into_iter();
-    jobs.rows.retain(|_| is_kept.next().unwrap_or(true));
+    all.retain(|_| is_kept.next().unwrap_or(true));
+    *jobs.rows.hold() = all;
 }
 
 /// Makes one gang of the components `7+0` and `7+1` of a heterogeneous job, which Slurm starts together.
 fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
+    let mut all = std::mem::take(jobs.rows.hold());
     let mut runs: BTreeMap<(String, Option<u64>), Vec<usize>> = BTreeMap::new();
-    for (at, job) in jobs.rows.iter().enumerate() {
+    for (at, job) in all.iter().enumerate() {
         if let Some((id, _)) = job.name.split_once('+').filter(|it| !it.1.is_empty()) {
             runs.entry((id.to_owned(), job.start)).or_default().push(at);
         }
     }
     for ((id, _), rows) in runs.into_iter().filter(|it| it.1.len() > 1) {
-        let first = jobs.rows[rows[0]].clone();
-        let is_apart = rows.iter().any(|&at| jobs.rows[at].partition != first.partition);
-        let has_one_wish = rows.iter().all(|&at| jobs.rows[at].features == first.features);
-        let gang: Vec<&JobRow> = rows.iter().map(|&at| &jobs.rows[at]).collect();
+        let first = all[rows[0]].clone();
+        let is_apart = rows.iter().any(|&at| all[at].partition != first.partition);
+        let has_one_wish = rows.iter().all(|&at| all[at].features == first.features);
+        let gang: Vec<&JobRow> = rows.iter().map(|&at| &all[at]).collect();
         let gpu_type = components::shared_gpu_type(&gang);
         if gpu_type.is_none() && gang.iter().any(|job| job.gpu_type.is_some()) {
             jobs.remark(examiner, FindingKind::OrphanConstraint, components::WITHOUT_TYPE, &first);
@@ -285,11 +289,11 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
             false => "heterogeneous jobs, whose components are read as one gang",
         };
         jobs.remark(examiner, FindingKind::SplitJob, note, &first);
-        let submit = rows.iter().map(|&at| jobs.rows[at].submit).max().flatten();
+        let submit = rows.iter().map(|&at| all[at].submit).max().flatten();
         let service = u32::try_from(jobs.services.all.len()).expect("a table has fewer rows");
         jobs.services.all.push(id);
         for at in rows {
-            let job = &mut jobs.rows[at];
+            let job = &mut all[at];
             (job.service, job.is_component, job.submit) = (service, true, submit);
             job.partition = if is_apart { 0 } else { job.partition };
             // One gang has one set of rules.
@@ -297,6 +301,7 @@ fn join_components(jobs: &mut Jobs, examiner: &mut Examiner) {
             job.gpu_type.clone_from(&gpu_type);
         }
     }
+    *jobs.rows.hold() = all;
 }
 
 /// Parses memory, which is in megabytes if it has no unit.

@@ -1,5 +1,6 @@
 //! What a job table tells beside the workload.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use traces_model::examiner::Examiner;
@@ -14,52 +15,65 @@ use crate::jobs::read::{JobRow, Jobs};
 /// Returns the recorded starts, the accounts and the profiles of the rows that are kept.
 pub(super) fn of(
     jobs: &Jobs,
-    kept: &[usize],
-    leaders: &[usize],
-    before: &Dependencies,
+    kept: &[u32],
+    leaders: &[u32],
+    dependencies: &Dependencies,
     origin_us: u64,
     examiner: &mut Examiner,
 ) -> BatchLog {
-    let (mut log, id) = (BatchLog::default(), |at: usize| leaders[at] as u64 + 1);
+    let mut log = BatchLog::default();
     log.origin_us = origin_us;
-    if jobs.accounts.all.len() > 1 {
-        log.accounts = jobs.accounts.all.clone().into();
-        log.account_of =
-            BTreeMap::from_iter(kept.iter().map(|&at| (id(at), jobs.rows[at].account))).into();
-    }
-    let profile = |job: &JobRow| {
-        let mut profile = Profile::default();
-        profile.kind = job.kind;
-        profile.task_counts = job.bounds.map(|[least, most]| [least, job.tasks, most]);
-        profile.unit = if job.steps.is_some() { WorkUnit::Steps } else { WorkUnit::Time };
-        profile
-    };
-    let profiles = kept.iter().map(|&at| (id(at), profile(&jobs.rows[leaders[at]])));
-    log.profiles = BTreeMap::from_iter(profiles.filter(|it| it.1 != Profile::default())).into();
-    for &at in kept.iter().filter(|&&at| jobs.rows[at].kind != jobs.rows[leaders[at]].kind) {
-        let rows = "rows of another kind than their job's first, whose kind they get";
-        jobs.remark(examiner, FindingKind::ClippedValue, rows, &jobs.rows[at]);
-    }
-    if !log.profiles.is_empty() {
-        log.kinds = jobs.kinds.all.clone().into();
-    }
+    let has_accounts = jobs.accounts.all.len() > 1;
     // The rows of a service start one by one.
-    if !jobs.has_waits || jobs.rows.iter().any(|it| it.service > 0 && !it.is_component) {
-        return log;
+    let has_starts =
+        jobs.has_waits && !jobs.rows.iter().any(|job| job.service > 0 && !job.is_component);
+
+    let (mut account_of, mut profiles) = (Vec::new(), Vec::new());
+    let (mut starts, mut ran_count) = (Vec::new(), 0);
+    for position in kept.iter().map(|&position| position as usize) {
+        let (job, leader) = (jobs.rows.get(position), leaders[position] as usize);
+        let id = leader as u64 + 1;
+        account_of.extend(has_accounts.then_some((id, job.account)));
+
+        let of_leader =
+            if leader == position { profile(&job) } else { profile(&jobs.rows.get(leader)) };
+        profiles.extend((of_leader != Profile::default()).then_some((id, of_leader)));
+        if job.kind != of_leader.kind {
+            let rows = "rows of another kind than their job's first, whose kind they get";
+            jobs.remark(examiner, FindingKind::ClippedValue, rows, &job);
+        }
+
+        if has_starts && job.run() != Run::Never && leader == position {
+            ran_count += 1;
+            let end_us =
+                |other: Cow<'_, JobRow>| other.end.or_else(|| Some(other.start? + other.duration?));
+            let ends_us =
+                dependencies.before(position).filter_map(|other| end_us(jobs.rows.get(other)));
+            if let Some((submit_us, start_us)) =
+                job.submit.zip(job.start).filter(|_| job.start >= job.submit)
+            {
+                let waited_us = start_us.saturating_sub(ends_us.fold(submit_us, u64::max));
+                starts.push(Start::new(id, start_us - origin_us, waited_us));
+            }
+        }
     }
-    let ran = || {
-        kept.iter().copied().filter(|&at| jobs.rows[at].run() != Run::Never && leaders[at] == at)
-    };
-    let start = |at: usize| {
-        let job = &jobs.rows[at];
-        let others = before.get(&at).into_iter().flatten().map(|&it| &jobs.rows[it]);
-        let ends_us =
-            others.filter_map(|it| it.end.or(it.start.zip(it.duration).map(|it| it.0 + it.1)));
-        let (submit_us, start_us) = (job.submit?, job.start.filter(|&it| Some(it) >= job.submit)?);
-        let waited_us = start_us.saturating_sub(ends_us.fold(submit_us, u64::max));
-        Some(Start::new(id(at), start_us - origin_us, waited_us))
-    };
-    let said = log.set_starts(ran().filter_map(start).collect(), ran().count());
-    said.into_iter().for_each(|note| examiner.tell(&jobs.file, note));
+
+    if has_accounts {
+        log.accounts = jobs.accounts.all.clone().into();
+        log.account_of = BTreeMap::from_iter(account_of).into();
+    }
+    if !profiles.is_empty() {
+        log.kinds = jobs.kinds.all.clone().into();
+        log.profiles = BTreeMap::from_iter(profiles).into();
+    }
+    log.set_starts(starts, ran_count).into_iter().for_each(|note| examiner.tell(&jobs.file, note));
     log
+}
+
+fn profile(job: &JobRow) -> Profile {
+    let mut profile = Profile::default();
+    profile.kind = job.kind;
+    profile.task_counts = job.bounds.map(|[least, most]| [least, job.tasks, most]);
+    profile.unit = if job.steps.is_some() { WorkUnit::Steps } else { WorkUnit::Time };
+    profile
 }

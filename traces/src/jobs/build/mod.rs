@@ -9,25 +9,30 @@ mod selection;
 mod shapes;
 mod tasks;
 
+use std::ops::Range;
+
 use cell::Machine;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::history::History;
 use traces_model::submissions::Submissions;
+use traces_tables::progress::{Step, Total};
 use warnings::Note;
 
+use self::dependencies::Dependencies;
 use self::selection::Selection;
 use self::shapes::Shapes;
-use self::tasks::Maker;
+use self::tasks::{Maker, Table};
 use super::read::Jobs;
 use crate::format::{Parents, Reader};
+use crate::memory::Need;
 
 pub(super) const DAY_US: u64 = 86_400_000_000;
 
 /// Times from this on are dates: it is in 1985, and no trace lasts fifteen years.
 pub(crate) const DATE_US_MIN: u64 = 500_000_000_000_000;
 
-/// Builds the history. The id of a job in it is its position among the rows, from 1.
+/// Builds the history, and gives the reader the stream of a long one. The id of a job in it is its position among the rows, from 1.
 pub(crate) fn build(
     reader: &mut Reader<'_>,
     mut machines: Vec<Machine>,
@@ -37,40 +42,56 @@ pub(crate) fn build(
     let origin_us = set_clock(&jobs, &mut reader.examiner);
     let shapes = Shapes::of(reader, &mut machines, &mut jobs, has)?;
 
-    let mut dependencies = dependencies::of(&jobs, &mut reader.examiner)?;
+    let mut dependencies = Dependencies::of(&jobs, &mut reader.examiner)?;
     if dependencies.is_empty() {
         reader.parents = Parents::None;
     }
     if !reader.options.follows_parents {
-        dependencies.clear();
+        dependencies = Dependencies::default();
     }
 
     let mut submissions = Submissions::new(reader.options);
     submissions.set_machines(machines);
-    let earliest_us = dependencies::earliest_us(&jobs, &dependencies, origin_us);
-    let Selection { mut kept, task_count, has_gangs } =
-        selection::select(&jobs, &shapes, &earliest_us, &mut submissions, &mut reader.examiner)?;
+    let earliest_us = dependencies.earliest_us(&jobs, origin_us);
+    let Selection { mut kept, task_count, largest_count, has_gangs, is_elastic } =
+        selection::select(&jobs, &shapes, &earliest_us, &mut submissions, reader)?;
     drop(earliest_us);
-    submissions.reserve(task_count).map_err(|problem| reader.source.error(problem))?;
+    jobs.rows.check()?;
+    // The scheduler looks up the bounds of an elastic job by the positions of its tasks, which a specimen lacks.
+    let mut writer =
+        reader.writer_if(task_count > reader.holding.sizes().whole_task_count && !is_elastic);
+    if writer.is_none() {
+        Need::of_new(task_count, reader.holding.held()).check(&reader.source.given)?;
+    }
 
     let leaders = tasks::leaders(&jobs);
-    let id = |row: usize| leaders[row] as u64 + 1;
-    let groups = tasks::group(&jobs, &mut kept, &leaders);
+    let mut groups = tasks::group(&jobs, &mut kept, &leaders);
     let log = log::of(&jobs, &kept, &leaders, &dependencies, origin_us, &mut reader.examiner);
-    let mut maker = Maker::new(&mut jobs, &shapes, submissions, origin_us, has_gangs);
-    for rows in groups.into_iter().map(|group| &kept[group]) {
-        maker.add_job(&mut jobs, rows, id(rows[0]))?;
-    }
-    let mut history = maker.finish(&reader.source.given, &jobs, log)?;
+    let place_stride = if has_gangs { largest_count } else { 1 };
+    let table = Table { shapes, dependencies, leaders, origin_us, has_gangs, log, place_stride };
+    let mut maker = Maker::new(&mut jobs, &table, submissions);
+    let rows_of = |group: &Range<u32>| &kept[group.start as usize..group.end as usize];
 
-    let by_ids = |(row, before): (usize, Vec<usize>)| {
-        (id(row), before.into_iter().map(id).filter(|&other| other != id(row)).collect())
-    };
-    history.dependencies = dependencies.into_iter().map(by_ids).collect();
-    if !history.dependencies.is_empty() {
-        history.end_us = history.end_us.max(history.last_end_us()).min(reader.options.until_us);
+    if let Some(writer) = &mut writer {
+        let roots = table.dependencies.roots(&table.leaders);
+        let root_of = |group: &Range<u32>| roots[rows_of(group)[0] as usize];
+        groups.sort_unstable_by_key(|group| (root_of(group), group.start));
+        let step = Step::begin("storing the jobs", Total::Known(groups.len() as u64));
+        for related in groups.chunk_by(|a, b| root_of(a) == root_of(b)) {
+            step.add(related.len() as u64);
+            related
+                .iter()
+                .try_for_each(|group| maker.add_job(&jobs, rows_of(group), group.start))?;
+            if writer.is_complete(maker.fold_count()) {
+                writer.add(maker.take_piece())?;
+            }
+        }
+        writer.add(maker.take_piece())?;
+    } else {
+        groups.iter().try_for_each(|group| maker.add_job(&jobs, rows_of(group), group.start))?;
     }
-    Ok(history)
+    reader.stream = writer;
+    maker.finish(reader, &jobs)
 }
 
 /// Returns the time from which the trace's clock counts: the midnight before the first job, if the times are dates.

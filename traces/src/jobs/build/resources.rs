@@ -1,5 +1,7 @@
 //! Which resources the machines have, and what a job asks of them.
 
+use std::borrow::Cow;
+
 use cell::{Machine, MilliCpu};
 use traces_model::error::TraceError;
 use warnings::{MachineSource, Note};
@@ -77,11 +79,12 @@ fn near_misses(reading: &Reading, machines: &[Machine], jobs: &Jobs) -> Option<N
     };
     let requests = jobs.rows.iter().filter_map(|job| {
         let nodes = u64::from(job.nodes.max(1));
-        Some(Request {
-            job: &job.name,
-            milli_cpu: job.milli_cpu.unwrap_or(0) / nodes,
-            bytes: job.ram? / nodes,
-        })
+        let (milli_cpu, bytes) = (job.milli_cpu.unwrap_or(0) / nodes, job.ram? / nodes);
+        let job = match job {
+            Cow::Borrowed(job) => Cow::Borrowed(&*job.name),
+            Cow::Owned(job) => Cow::Owned(job.name),
+        };
+        Some(Request { job, milli_cpu, bytes })
     });
     gigabytes::near_misses(machines.iter(), requests, sizes_in)
 }

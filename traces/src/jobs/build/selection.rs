@@ -3,11 +3,13 @@
 use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
+use traces_model::keys::small;
 use traces_model::submissions::{NEVER_STARTED, Run, Submissions};
 use warnings::Counted;
 
 use super::resources::Has;
 use super::shapes::{Shapes, is_gang};
+use crate::format::Reader;
 use crate::jobs::division::{Adjustment, Division};
 use crate::jobs::read::{JobRow, Jobs};
 use crate::jobs::rooms::Rooms;
@@ -21,9 +23,12 @@ const DIVIDED_EVENLY: &str = "jobs on parts of several nodes, whose cores are di
 /// The rows that become jobs.
 pub(super) struct Selection {
     /// Their positions.
-    pub(super) kept: Vec<usize>,
+    pub(super) kept: Vec<u32>,
     pub(super) task_count: u64,
+    /// The most tasks of one row.
+    pub(super) largest_count: u64,
     pub(super) has_gangs: bool,
+    pub(super) is_elastic: bool,
 }
 
 /// Selects the rows that have machines and arrive in time, and reports what is assumed about them.
@@ -32,12 +37,19 @@ pub(super) fn select(
     shapes: &Shapes,
     earliest_us: &[u64],
     submissions: &mut Submissions,
-    examiner: &mut Examiner,
+    reader: &mut Reader<'_>,
 ) -> Result<Selection, TraceError> {
+    let examiner = &mut reader.examiner;
     let needs_gpu = !shapes.has.cpu && jobs.rows.iter().any(|job| job.milli_gpu > 0);
-    let mut selection =
-        Selection { kept: Vec::with_capacity(jobs.rows.len()), task_count: 0, has_gangs: false };
+    let mut selection = Selection {
+        kept: Vec::with_capacity(jobs.rows.len()),
+        task_count: 0,
+        largest_count: 0,
+        has_gangs: false,
+        is_elastic: false,
+    };
     for (position, job) in jobs.rows.iter().enumerate() {
+        let job = &*job;
         let Some(room) = shapes.rooms.get(job) else {
             report_without_room(jobs, job, examiner);
             continue;
@@ -65,12 +77,16 @@ pub(super) fn select(
 
         let copy_count = job.bounds.map_or(job.tasks, |[_, most]| most);
         selection.has_gangs |= is_gang(job, part_count) || job.is_component;
-        selection.task_count =
-            part_count.saturating_mul(copy_count.into()).saturating_add(selection.task_count);
+        selection.is_elastic |= job.bounds.is_some();
+        let own_count = part_count.saturating_mul(copy_count.into());
+        selection.task_count = own_count.saturating_add(selection.task_count);
+        selection.largest_count = selection.largest_count.max(own_count);
+        let is_held = reader.holding.is_whole() || selection.is_elastic;
         submissions
-            .check_room(selection.task_count)
+            .check_room(if is_held { selection.task_count } else { own_count })
             .map_err(|problem| jobs.place(job).field("tasks", problem))?;
-        selection.kept.push(position);
+        submissions.foresee(job.priority, job.run());
+        selection.kept.push(small(position));
     }
 
     if selection.kept.is_empty() {
@@ -147,12 +163,14 @@ fn report_division(
 /// Names a GPU type that no machine has, as the reason why no job is left.
 fn check_gpu_types(jobs: &Jobs, rooms: &Rooms) -> Result<(), TraceError> {
     let mut without_room = jobs.rows.iter().filter(|job| rooms.get(job).is_none());
-    let Some((job, name)) = without_room.find_map(|job| Some((job, job.gpu_type.as_ref()?))) else {
+    let Some((job, name)) =
+        without_room.find_map(|job| job.gpu_type.clone().map(|name| (job, name)))
+    else {
         return Ok(());
     };
     let problem = format!(
         "no machine has {}, and no job is left; to ignore the types, add --columns gpu-type=-",
-        quoted(name)
+        quoted(&name)
     );
-    Err(jobs.place(job).field("gpu-type", problem))
+    Err(jobs.place(&job).field("gpu-type", problem))
 }

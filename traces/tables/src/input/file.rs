@@ -17,6 +17,7 @@ use warnings::Note;
 
 use super::packing::Packing;
 use super::{foreign, label, tar_archive, unreadable, watch, workbook};
+use crate::progress::{Step, Total};
 
 /// First bytes of a gzip file (RFC 1952 §2.3.1).
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -72,7 +73,11 @@ impl InputFile {
     fn read_unwatched(path: &Path) -> Result<Self, TraceError> {
         if path == Path::new("-") {
             let mut bytes = Vec::new();
-            let read = read_to_end(io::stdin().lock(), BYTES_MAX, &mut bytes);
+            let read = read_to_end(
+                Counted::of(io::stdin().lock(), STANDARD_INPUT, None),
+                BYTES_MAX,
+                &mut bytes,
+            );
             read.map_err(|error| unreadable(Path::new(STANDARD_INPUT), &error))?;
             return Ok(Self { label: STANDARD_INPUT.into(), bytes: Cow::Owned(bytes) });
         }
@@ -83,7 +88,7 @@ impl InputFile {
                 return Err(too_long(BYTES_MAX));
             }
             bytes.try_reserve_exact(usize::try_from(length).unwrap_or_default() + 1)?;
-            read_to_end(file, BYTES_MAX, &mut bytes)
+            read_to_end(Counted::of(file, &label(path), Some(length)), BYTES_MAX, &mut bytes)
         });
         read.map_err(|error| unreadable(path, &error))?;
         Ok(Self { label: label(path).into(), bytes: Cow::Owned(bytes) })
@@ -262,6 +267,26 @@ impl InputFile {
             return (Cow::Borrowed(&self.bytes), None);
         };
         (Cow::Owned(text), end.err())
+    }
+}
+
+/// An input whose reading shows as progress.
+struct Counted<R> {
+    input: R,
+    step: Step,
+}
+
+impl<R> Counted<R> {
+    fn of(input: R, label: &str, length: Option<u64>) -> Self {
+        let total =
+            length.filter(|&length| length > 0).map_or(Total::Unknown("bytes"), Total::Known);
+        Self { input, step: Step::begin(format!("loading {label}"), total) }
+    }
+}
+
+impl<R: Read> Read for Counted<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.input.read(buffer).inspect(|&count| self.step.add(count as u64))
     }
 }
 

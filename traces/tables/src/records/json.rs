@@ -118,6 +118,10 @@ fn flatten(path: &mut String, tree: Tree, is_item: bool, each: &mut dyn FnMut(&s
 }
 
 impl Rows for Json<'_> {
+    fn bytes_read(&self) -> Option<std::ops::Range<usize>> {
+        self.array.is_none().then(|| self.next..self.text.bytes.len())
+    }
+
     fn names(&self) -> &[String] {
         &self.names
     }

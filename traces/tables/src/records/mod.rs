@@ -12,6 +12,7 @@ mod parquet;
 
 use std::collections::BTreeSet;
 
+use crate::progress::{Step, Total};
 use crate::rows::{FIELD_BYTES_MAX, Layout, Rows, Value, plain, rounded, too_long};
 
 pub use self::converted::{Converted, ConvertedRow};
@@ -216,9 +217,19 @@ impl<'a> Records<'a> {
         mut each: impl FnMut(&Self, &mut Examiner) -> Result<(), TraceError>,
     ) -> Result<(), TraceError> {
         examiner.open(&self.file.label);
+        let total = self
+            .rows
+            .bytes_read()
+            .map(|bytes| bytes.end as u64)
+            .or_else(|| self.rows.stated_count());
+        let step = Step::begin(
+            format!("reading {}", self.file.label),
+            total.map_or(Total::Unknown("rows"), Total::Known),
+        );
         let mut count = 0;
         while let Some(row) = self.rows.advance() {
             count += 1;
+            step.set(self.rows.bytes_read().map_or(count, |bytes| bytes.start as u64));
             if count > ROW_COUNT_MAX {
                 let problem = format!("it has more than {ROW_COUNT_MAX} rows");
                 return Err(TraceError::Unreadable { file: self.file.label.to_string(), problem });

@@ -241,6 +241,10 @@ impl<'a> AnyTable<'a> {
 }
 
 impl Rows for AnyTable<'_> {
+    fn bytes_read(&self) -> Option<std::ops::Range<usize>> {
+        Some(self.next..self.text.len())
+    }
+
     fn names(&self) -> &[String] {
         &self.names
     }

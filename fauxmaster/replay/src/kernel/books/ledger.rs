@@ -248,7 +248,7 @@ impl Kernel<'_, '_> {
                 self.tasks.id(number),
                 self.setup.history,
                 snapshot,
-                &mut unplaceable.names,
+                unplaceable,
             ) {
                 unplaceable.task_count += self.tasks[number].load.count;
             }

@@ -6,6 +6,7 @@ use cell::{JobId, TaskId};
 use scheduler::Snapshot;
 use serde::{Deserialize, Serialize};
 use traces_model::history::History;
+use traces_model::keys::TaskKey;
 
 use crate::accounts::Accounts;
 
@@ -18,6 +19,17 @@ pub(crate) struct Unplaceable {
     pub task_count: u64,
     /// The names of the first few.
     pub names: Vec<String>,
+    /// The shapes of these, so that no later stretch names another task of one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    named: Vec<LastingShape>,
+}
+
+/// A [`Shape`] that does not depend on the stretch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct LastingShape {
+    job_name: String,
+    first_task: TaskKey,
+    charge: Accounts,
 }
 
 /// Tasks that have the same answer.
@@ -32,25 +44,35 @@ struct Shape {
 pub(super) struct Placeability(BTreeMap<Shape, bool>);
 
 impl Placeability {
-    /// Returns whether the empty cell holds a task with its gang. If not, the first task of its shape is added to `names`.
+    /// Returns whether the empty cell holds a task with its gang. If not, the first task of its shape is named.
     pub(super) fn check(
         &mut self,
         task: TaskId,
         history: &History,
         snapshot: &Snapshot<'_>,
-        names: &mut Vec<String>,
+        Unplaceable { names, named, .. }: &mut Unplaceable,
     ) -> bool {
         let shape = Shape { job: task.job, charge: snapshot.charged(task).into() };
         *self.0.entry(shape).or_insert_with_key(|shape| {
             let is_placeable = fits_empty_cell(shape, history);
-            if !is_placeable && names.len() < NAMED_MAX {
+            if is_placeable || names.len() >= NAMED_MAX {
+                return is_placeable;
+            }
+            let lasting = LastingShape {
+                job_name: history.cell.job(task.job).name.clone(),
+                first_task: history.lives[history.number(TaskId { position: 0, ..task }) as usize]
+                    .key,
+                charge: shape.charge,
+            };
+            if !named.contains(&lasting) {
+                named.push(lasting);
                 names.push(format!(
                     "{}/{}",
                     history.cell.job(task.job).name,
                     history.cell.task(task).index
                 ));
             }
-            is_placeable
+            false
         })
     }
 }

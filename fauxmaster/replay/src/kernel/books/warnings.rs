@@ -93,7 +93,7 @@ fn about_tasks(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<Warning> {
         warnings.push(Warning::HeldTasksMissing);
     }
 
-    let Unplaceable { task_count, names } = &kernel.record.jobs.unplaceable;
+    let Unplaceable { task_count, names, .. } = &kernel.record.jobs.unplaceable;
     if *task_count > 0 {
         warnings.push(Warning::UnplaceableTasks {
             count: *task_count,

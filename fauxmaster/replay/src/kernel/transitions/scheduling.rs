@@ -275,8 +275,10 @@ impl Kernel<'_, '_> {
         number: TaskNumber,
         machine: Option<MachineId>,
     ) -> MachineId {
-        let machine = machine
-            .unwrap_or_else(|| MachineId::from_index(number as usize % self.machines.row_count()));
+        let machine = machine.unwrap_or_else(|| {
+            let row = self.setup.history.number_in_whole(number) % self.machines.row_count() as u64;
+            MachineId::from_index(usize::try_from(row).expect("the row of a machine"))
+        });
         self.session.put(self.tasks.id(number), machine.index(), None, self.now_ms());
         machine
     }

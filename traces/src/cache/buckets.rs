@@ -1,0 +1,97 @@
+//! Records that are dealt to numbered buckets on disk, and read back bucket by bucket.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use traces_model::error::TraceError;
+
+use super::files::{Block, Files};
+
+/// The most bytes that wait in memory: over all buckets, or on average for each if that is more. Our choices.
+const WAITING_BYTES_MAX: usize = 1 << 20;
+const WAITING_BYTES_A_BUCKET: usize = 16 << 10;
+
+#[derive(Debug)]
+pub(crate) struct Buckets<T> {
+    files: Files,
+    blocks: BTreeMap<u64, Vec<Block>>,
+    waiting: BTreeMap<u64, Vec<u8>>,
+    waiting_bytes: usize,
+    of: std::marker::PhantomData<T>,
+}
+
+impl<T: Serialize + DeserializeOwned> Buckets<T> {
+    pub(crate) fn new() -> Self {
+        let (files, blocks, waiting, of) = Default::default();
+        Self { files, blocks, waiting, waiting_bytes: 0, of }
+    }
+
+    pub(crate) fn add(&mut self, bucket: u64, record: &T) -> Result<(), TraceError> {
+        let bytes = self.waiting.entry(bucket).or_default();
+        let length = bytes.len();
+        *bytes =
+            postcard::to_extend(record, std::mem::take(bytes)).expect("a record can be encoded");
+        self.waiting_bytes += bytes.len() - length;
+        if self.waiting_bytes > WAITING_BYTES_MAX.max(self.waiting.len() * WAITING_BYTES_A_BUCKET) {
+            for (bucket, bytes) in std::mem::take(&mut self.waiting) {
+                self.blocks.entry(bucket).or_default().push(self.files.add_block(&bytes)?);
+            }
+            self.waiting_bytes = 0;
+        }
+        Ok(())
+    }
+
+    /// Returns the numbers of the buckets that have records, ascending.
+    pub(crate) fn numbers(&self) -> Vec<u64> {
+        let mut numbers: Vec<u64> =
+            self.blocks.keys().chain(self.waiting.keys()).copied().collect();
+        numbers.sort_unstable();
+        numbers.dedup();
+        numbers
+    }
+
+    pub(crate) fn all_of(&self, bucket: u64) -> Result<Vec<T>, TraceError> {
+        let mut records = Vec::new();
+        let keep = |record| {
+            records.push(record);
+            Ok(())
+        };
+        self.read(bucket, keep).map(|()| records)
+    }
+
+    /// Visits the records of a bucket in the order in which they were added.
+    pub(crate) fn read(
+        &self,
+        bucket: u64,
+        mut visit: impl FnMut(T) -> Result<(), TraceError>,
+    ) -> Result<(), TraceError> {
+        let mut decode = |mut bytes: &[u8]| {
+            while !bytes.is_empty() {
+                let (record, rest) =
+                    postcard::take_from_bytes(bytes).expect("this process has written the record");
+                visit(record)?;
+                bytes = rest;
+            }
+            Ok(())
+        };
+        for block in self.blocks.get(&bucket).into_iter().flatten() {
+            decode(&self.files.read_block(block)?)?;
+        }
+        decode(self.waiting.get(&bucket).map_or(&[], Vec::as_slice))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_bucket_keeps_the_order_of_its_records_on_disk_and_in_memory() {
+        let mut buckets = Buckets::new();
+        (0..600_000_u64).for_each(|number| buckets.add(number % 3 * 7, &number).unwrap());
+        assert!(!buckets.blocks.is_empty() && !buckets.waiting.is_empty());
+        assert_eq!(buckets.numbers(), [0, 7, 14]);
+        assert!(buckets.all_of(7).unwrap().into_iter().eq((1..600_000).step_by(3)));
+    }
+}
