@@ -1,8 +1,8 @@
 //! Presets: `compare`, `replay`, `gap` and `gpu` as parts that the runner of studies does, stores and gives to Slurm.
 //! Each then writes its own files from the outcomes.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use anyhow::{Context, ensure};
 use fauxmaster::internal::find_policy;
@@ -10,7 +10,7 @@ use fauxmaster::measure::program_hash;
 use replay::Options;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{Serializer, Value, json};
 
 use crate::compare::Laboratory;
 use crate::gap::{GapFlags, Gaps};
@@ -170,13 +170,26 @@ struct Outcome<T>(T);
 
 const BITS: &str = "f64";
 
+struct FloatsAsBits;
+
+impl serde_json::ser::Formatter for FloatsAsBits {
+    fn write_f64<W: ?Sized + io::Write>(&mut self, writer: &mut W, value: f64) -> io::Result<()> {
+        write!(writer, r#"{{"{BITS}":{}}}"#, value.to_bits())
+    }
+
+    fn write_f32<W: ?Sized + io::Write>(&mut self, writer: &mut W, value: f32) -> io::Result<()> {
+        self.write_f64(writer, value.into())
+    }
+}
+
 impl<T: Serialize + Deserialize<'static> + Send> Stored for Outcome<T> {
     fn to_record(&self) -> Record {
-        let mut value = json!(self.0);
-        replace_in(&mut value, &|it| {
-            Some(json!({ BITS: it.as_f64().filter(|_| it.is_f64())?.to_bits() }))
-        });
-        Record::of_line(&value.to_string())
+        // A tree of values would take twenty times the memory of the text.
+        let mut line = Vec::new();
+        self.0
+            .serialize(&mut Serializer::with_formatter(&mut line, FloatsAsBits))
+            .expect("an outcome is JSON");
+        Record::of_line(str::from_utf8(&line).expect("JSON is text"))
     }
 
     fn of_record(record: Record) -> Option<Self> {
