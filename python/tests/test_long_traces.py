@@ -33,7 +33,7 @@ def test_python_gets_the_same_records_of_a_trace_on_disk_as_of_one_in_memory(tmp
 
 
 def test_the_memory_of_a_comparison_counts_its_threads(tmp_path):
-    path = write_jobs(tmp_path, 100, 2_000_000)
+    path = write_jobs(tmp_path, 100, 1_000_000)
     options = f"--cluster {CLUSTER} --policies best-fit,e-pvm --seeds 3 --threads 4 --out out".split()
     done = subprocess.run(
         [program("experiments"), "replay", "--trace", path, *options],

@@ -14,6 +14,9 @@ const HISTORY_BYTES_A_TASK: u64 = 200;
 /// Less than the bytes that a replay adds for each task.
 pub const REPLAY_BYTES_A_TASK: u64 = 300;
 
+/// Less than the bytes that a task takes in a stretch, whose state is saved at each pause. We measured 2,100 at a pause.
+const STRETCH_BYTES_A_TASK: u64 = 1000;
+
 /// Less memory than this is not worth a look at the cgroups.
 const UNCHECKED_BYTES: u64 = 8 << 20;
 
@@ -50,12 +53,11 @@ impl Need<'_> {
     /// Returns the need of one replay for tasks that are not in memory yet.
     #[must_use]
     pub const fn of_new(task_count: u64, of: Held<'_>) -> Need<'_> {
-        Need {
-            task_count,
-            bytes_a_task: HISTORY_BYTES_A_TASK + REPLAY_BYTES_A_TASK,
-            of,
-            replay_count: 1,
-        }
+        let bytes_a_task = match of {
+            Held::Alive => STRETCH_BYTES_A_TASK,
+            Held::Whole(_) => HISTORY_BYTES_A_TASK + REPLAY_BYTES_A_TASK,
+        };
+        Need { task_count, bytes_a_task, of, replay_count: 1 }
     }
 
     /// Checks that there is room.

@@ -155,10 +155,9 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     // All tasks are counted before any is made.
     let mut task_count = 0;
     for line in lines.iter().filter(|line| line.submitted_us <= reader.options.until_us) {
-        let own_count = u64::from(line.processor_count.filter(|_| !pools).unwrap_or(1));
-        task_count += own_count;
+        task_count += u64::from(line.processor_count.filter(|_| !pools).unwrap_or(1));
         log.submissions
-            .check_room(if reader.holding.is_whole() { task_count } else { own_count })
+            .check_room(task_count)
             .map_err(|it| line.place.field(COLUMNS[ALLOCATED], it))?;
     }
     let mut writer = reader.writer_if(task_count > reader.holding.sizes().whole_task_count);
