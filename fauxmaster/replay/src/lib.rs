@@ -17,7 +17,8 @@
 //! - `waits`: quantiles of waiting times, of which some are not over.
 //! - `options`, `scenario` and `report`: what goes in, and what comes out.
 //! - [`metrics`] and [`records`]: the collectors of metrics, and a row for each job and task.
-//! - [`offered_load`]: how tight a cell is. [`fewest`]: how few machines it could have.
+//! - [`offered_load`]: how tight a cell is. `demand`: the same without a replay.
+//! - [`fewest`]: how few machines it could have.
 //! - [`synthetic`]: a month of work like that of a recording of some hours.
 //! - [`steady`]: a cell that stays as full as asked, with tasks like those of a recording.
 //! - `draw` and `groups`: random numbers, and jobs that belong together, for the last two.
@@ -30,6 +31,7 @@
 mod accounts;
 mod both;
 mod controllers;
+mod demand;
 pub mod describe;
 mod draw;
 mod engine;
@@ -84,6 +86,7 @@ pub use watch::{SampledCell, Watch};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::both::Both;
+    pub use crate::demand::{LogDemand, PlainDemand};
     pub use crate::engine::baseline::replay_with_baseline;
     pub use crate::engine::stretches::{KnownStretch, try_replay};
     pub use crate::failure::Failure;

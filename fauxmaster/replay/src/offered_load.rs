@@ -9,6 +9,7 @@ use serde::Serialize;
 use traces_model::history::{History, Outside, What};
 use warnings::Warning;
 
+use crate::demand::LogDemand;
 use crate::draw::Draw;
 use crate::report::ratio;
 use crate::{
@@ -152,81 +153,9 @@ pub fn of_job_log(
     accounting: Accounting,
     never_ran: NeverRan,
 ) -> Option<OfferedLoad> {
-    let mut demand = LogDemand::default();
+    let mut demand = LogDemand::new(history);
     demand.add(history, accounting, never_ran);
     demand.offered_load(history)
-}
-
-/// The demand of a job log if nobody waits. This is unstable.
-#[doc(hidden)]
-#[derive(Debug, Default)]
-pub struct LogDemand {
-    /// The integrals of CPU, memory and GPU.
-    work: [i128; 3],
-    changes: BTreeMap<u64, [i128; 3]>,
-}
-
-impl LogDemand {
-    /// Adds the jobs of a history, or of a piece of it.
-    pub fn add(&mut self, history: &History, accounting: Accounting, never_ran: NeverRan) {
-        let mut arrived_us = vec![history.begin_us; history.lives.len()];
-        for Outside { time_us, what } in &history.outside {
-            if let What::Submit(task) = *what {
-                arrived_us[task as usize] = *time_us;
-            }
-        }
-        let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
-        let runs =
-            tasks.zip(arrived_us).filter_map(|((((id, _, task), life), arrives), from_us)| {
-                let is_spare =
-                    history.profile(id.job).task_counts.is_some_and(|it| id.position >= it[1]);
-                let is_offered = arrives
-                    && !is_spare
-                    && (life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran);
-                let us = life.duration_us(&history.acts).filter(|_| is_offered)?;
-                let charge = accounting.charge(task);
-                Some((
-                    from_us,
-                    us,
-                    [charge.cpu.0, charge.ram.0, charge.gpu.total().0].map(i128::from),
-                ))
-            });
-        for (from_us, us, amounts) in runs {
-            for (time_us, sign) in [(from_us, 1), (from_us.saturating_add(us), -1)] {
-                let change = self.changes.entry(time_us).or_default();
-                (0..3).for_each(|at| change[at] += sign * amounts[at]);
-            }
-            (0..3).for_each(|at| self.work[at] += i128::from(us) * amounts[at]);
-        }
-    }
-
-    /// Returns what [`of_job_log`] does, once all jobs of the history have been added.
-    #[must_use]
-    pub fn offered_load(self, history: &History) -> Option<OfferedLoad> {
-        let Self { work, changes } = self;
-        let span_us = history.totals().last_submit_us? - history.begin_us;
-        let sizes =
-            history.cell.machines.iter().filter(|it| !it.terms().is_spare).map(|it| &it.capacity);
-        let capacity = sizes
-            .map(|it| [it.cpu.0, it.ram.0, u64::from(it.gpu_count) * 1000])
-            .fold([0_u64; 3], |a, b| [0, 1, 2].map(|at| a[at].saturating_add(b[at])));
-        let (mut overload, mut demand, mut since_us) = (Overload::default(), [0; 5], 0);
-        for (time_us, change) in changes {
-            overload.add(
-                time_us - since_us,
-                demand.map(|it| u64::try_from(it).unwrap_or(u64::MAX)),
-                capacity,
-            );
-            (0..3).for_each(|at| demand[at] += change[at]);
-            since_us = time_us;
-        }
-        let mean = |at: usize| match capacity.get(at) {
-            Some(&all @ 1..) => work[at] as f64 / (all as f64 * span_us as f64),
-            Some(0) | None => -1.0,
-        };
-        (span_us > 0 && capacity != [0; 3])
-            .then(|| OfferedLoad::of(std::array::from_fn(mean), &overload))
-    }
 }
 
 /// Multiplies the times between arrivals. A kill keeps its distance from its task's arrival, and the

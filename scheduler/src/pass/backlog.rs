@@ -15,7 +15,7 @@ use super::least_loss::Kind;
 use super::parked::Parked;
 use super::{Decisions, Pass};
 use crate::pass::equivalence::ClassIndex;
-use crate::stage::QueueOrder;
+use crate::stage::{FailedGroup, QueueOrder, Renamed, SavedFailures};
 
 /// Number of changes beyond which score tables are faster than a look at each machine. Our choice.
 const FREED_MAX: usize = 512;
@@ -300,6 +300,33 @@ impl Pass<'_, '_> {
         if group.tasks.is_empty() {
             level.groups.remove(&class);
             level.unparked.remove(&class);
+        }
+    }
+
+    pub(super) fn save_failures(&self) -> SavedFailures {
+        let mut groups = Vec::new();
+        for level in self.backlog.0.values() {
+            let failed = level.groups.values().filter(|group| group.has_failed);
+            let firsts = failed.filter_map(|group| group.tasks.values().next()?.front());
+            groups.extend(firsts.map(|&(_, task)| FailedGroup { task, seen: level.seen }));
+        }
+        let Freed { rows, dropped_count } = &self.freed;
+        SavedFailures { freed_rows: rows.clone(), dropped_count: *dropped_count, groups }
+    }
+
+    pub(super) fn restore_freed(&mut self, saved: &SavedFailures) {
+        self.freed = Freed { rows: saved.freed_rows.clone(), dropped_count: saved.dropped_count };
+    }
+
+    /// The backlog has to have its tasks and its freed rows already.
+    pub(super) fn restore_failures(&mut self, saved: SavedFailures, renamed: Renamed<'_>) {
+        for FailedGroup { task, seen } in saved.groups {
+            let Some(task) = renamed(task) else { continue };
+            let (class, priority) =
+                (self.class_of(task), self.snapshot.cell.job(task.job).priority);
+            let level = self.backlog.0.get_mut(&priority).expect("the task waits");
+            level.seen = seen;
+            level.set_failed(class, true);
         }
     }
 

@@ -199,6 +199,8 @@ pub(crate) struct Pass<'a, 'c> {
     /// For each class, the highest priority at which it last found neither room nor victims, and
     /// `news_count` at that time.
     hopeless: Vec<Option<(Priority, u64)>>,
+    /// `news_count` at the latest entry of `hopeless`.
+    last_hopeless_news: Option<u64>,
     /// Whether the pass goes on after its queue is empty, so that its tables stay useful.
     is_standing: bool,
     /// Whether victims go back to the queue of the same pass. Beside a batch queue, the session sorts them out.
@@ -261,6 +263,7 @@ impl<'a, 'c> Pass<'a, 'c> {
             picky: Picky::of(snapshot.cell, options.pending_limit),
             news_count: 0,
             hopeless: Vec::new(),
+            last_hopeless_news: None,
             is_standing: false,
             requeues: true,
             preempts: true,

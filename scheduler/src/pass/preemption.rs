@@ -25,6 +25,7 @@ impl Pass<'_, '_> {
         };
         if eviction.is_none() {
             self.hopeless[class] = Some((priority, self.news_count));
+            self.last_hopeless_news = Some(self.news_count);
         } else if self.options.victims.is_some() {
             let rows = self.few_rows(class, task).unwrap_or_else(|| machines.collect());
             let cheapest = self.preempt_by_cost(class, task, rows);

@@ -153,6 +153,8 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         self.pass.save_shuffle(&mut pass);
         pass.learner = self.pass.learner.as_ref().map(|it| it.save());
         pass.patience = self.pass.weighing.save();
+        let skips_order = self.has_backlog == Some(true) && self.pass.options.order.is_some();
+        pass.failures = skips_order.then(|| self.pass.save_failures());
         let (waiting, decision_count) = (self.waiting(), *decision_count);
         let given =
             self.waiting.range(..FIRST_OWN_TURN).take_while(|_| self.turn_count >= FIRST_OWN_TURN);
@@ -171,6 +173,8 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         }
         let (pass, own) = (&mut self.pass, saved.pass.unwrap_or_default());
         pass.decision_count = saved.decision_count;
+        // The shuffle has to count from the restored rows.
+        own.failures.iter().for_each(|failures| pass.restore_freed(failures));
         pass.restore_shuffle(&own);
         if let Some((learner, saved)) = pass.learner.as_mut().zip(own.learner) {
             learner.restore(saved);
@@ -181,6 +185,9 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         for (row, packages) in own.installed {
             pass.installed.entry(row).or_default().extend(packages.into_iter().map(Into::into));
             pass.changed(row);
+        }
+        if let Some(failures) = own.failures.filter(|_| self.stand()) {
+            self.pass.restore_failures(failures, renamed);
         }
     }
 
@@ -292,9 +299,15 @@ impl<'c> Planner<'c> for Standing<'_, 'c> {
 
     fn forgets_failures(&self, preempts: bool) -> bool {
         let pass = &self.pass;
-        // A learner refits in the next attempt, unless a failed preemption has marked the class as hopeless.
-        let learner_forgets =
-            |learner: &Learner| learner.grid.is_none() && !learner.is_refit_due() && !preempts;
+        // A learner refits in the next attempt, unless a failed preemption has marked the class as hopeless. A failure
+        // without preemption clears such a mark, also one from a higher priority.
+        let has_marks = || {
+            pass.last_hopeless_news == Some(pass.news_count)
+                && pass.hopeless.iter().flatten().any(|&(_, news)| news == pass.news_count)
+        };
+        let learner_forgets = |learner: &Learner| {
+            learner.grid.is_none() && !learner.is_refit_due() && !preempts && !has_marks()
+        };
         pass.examine == Examine::All
             && !(pass.draws_devices && pass.snapshot.is_wide)
             && pass.traits.judge.is_none()

@@ -44,7 +44,7 @@ pub struct Abilities {
     pub reads_services: bool,
     /// It chooses between waiting, moving and evicting by what tasks stand to lose, if the owner of the cell tells it.
     pub weighs_losses: bool,
-    /// It reads all tasks of the cell, also those that have not arrived.
+    /// It may read all tasks of the cell, also those that have not arrived, or keep their ids.
     pub reads_workload: bool,
     /// Its system.
     pub system: System,
@@ -64,9 +64,12 @@ impl Policy {
         let is_kube = system == System::Kubernetes;
         let learns = matches!(&self.base, Base::Own(own) if own.learns());
         let parts = if let Base::Own(own) = &self.base { own.parts() } else { None };
+        let sees_ids =
+            self.hooks.is_some() || matches!(&self.base, Base::Own(own) if own.judge().is_some());
         Abilities {
             learns,
-            reads_workload: matches!(self.base, Base::Peer(Peer::Fgd(_))),
+            reads_workload: matches!(self.base, Base::Peer(Peer::Fgd(_)))
+                || self.is_own() && sees_ids && !self.is_told_of_stretches,
             weighs_losses: self.weighs != Weighs::Nothing
                 && self.preemption == Preemption::Policy
                 && self.victims().is_none(),

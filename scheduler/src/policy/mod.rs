@@ -62,6 +62,8 @@ pub struct Policy {
     ordering: Option<Ordering>,
     preemption: Preemption,
     weighs: Weighs,
+    /// See [`Policy::told_of_stretches`].
+    is_told_of_stretches: bool,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
@@ -110,6 +112,7 @@ impl Policy {
             ordering: None,
             preemption: Preemption::Policy,
             weighs: Weighs::Nothing,
+            is_told_of_stretches: false,
             weights: Weights::BASE_ONLY,
             examine: Examine::All,
             queue: QueueOrder::RoundRobin,
@@ -148,6 +151,14 @@ impl Policy {
         hooks.check_settings(self.abilities().reclaims, self.external.is_some())?;
         let (about, hooks) = ("a custom policy with hooks", Some(Arc::new(hooks)));
         Ok(Self { name: name.into(), about, hooks, ..self })
+    }
+
+    /// Marks hooks or a judge that read only the tasks that have arrived, and follow when a replay gives these other ids.
+    /// A long trace can then stay on disk. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn told_of_stretches(self) -> Self {
+        Self { is_told_of_stretches: true, ..self }
     }
 
     /// Makes a policy that takes waiting tasks in an order which is the same for every policy. A hook that orders or

@@ -17,6 +17,11 @@ impl Session<'_, '_> {
         self.events.push(event);
     }
 
+    /// Returns the noted events instead of passing them on, for an owner that tells them to the next session.
+    pub fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.events)
+    }
+
     /// Passes the noted events on. The owner does so before it drops the session.
     pub fn flush_events(&mut self) {
         if let Some(stage) = self.stages.listen.as_ref().filter(|_| !self.events.is_empty()) {

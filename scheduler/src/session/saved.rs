@@ -26,6 +26,14 @@ pub struct Saved {
     master: Option<SavedMasterRules>,
 }
 
+impl Saved {
+    /// Lets the next session try all waiting tasks again, as one does that is restored from a file. This is unstable.
+    #[doc(hidden)]
+    pub fn forget_failures(&mut self) {
+        self.place.pass.iter_mut().for_each(|pass| pass.failures = None);
+    }
+}
+
 /// A task, its row, its GPU devices, and its CPU and RAM if a reservation has changed its charge.
 type Running = (TaskId, usize, u16, Option<[u64; 2]>);
 

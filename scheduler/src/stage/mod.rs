@@ -40,7 +40,9 @@ pub(crate) use self::plan::Picky;
 pub use self::plan::{Assignment, PendingLimit, Plan, Step};
 pub(crate) use self::roles::{Advising, KubeSettings, Planner, Reclaiming, RecordedCluster, Turns};
 pub use self::saved::Renamed;
-pub(crate) use self::saved::{SavedKube, SavedLearner, SavedPass, SavedPatience, SavedPlace};
+pub(crate) use self::saved::{
+    FailedGroup, SavedFailures, SavedKube, SavedLearner, SavedPass, SavedPatience, SavedPlace,
+};
 pub use self::victims::Preemption;
 pub(crate) use self::victims::{Costs, RandomVictims, Victims, YoungestVictims};
 use crate::state::snapshot::Snapshot;

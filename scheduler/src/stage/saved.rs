@@ -42,6 +42,27 @@ pub(crate) struct SavedPass {
     pub learner: Option<SavedLearner>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patience: Option<SavedPatience>,
+    /// It changes no decision of a stage that has no state, so it is not stored.
+    #[serde(skip)]
+    pub failures: Option<SavedFailures>,
+}
+
+/// The waiting tasks that a pass would skip, and so would not show to a stage that orders the queue.
+#[derive(Clone, Debug)]
+pub(crate) struct SavedFailures {
+    /// The latest rows that may have gained room, and the number of those before them.
+    pub freed_rows: Vec<usize>,
+    pub dropped_count: usize,
+    pub groups: Vec<FailedGroup>,
+}
+
+/// The tasks of one class and priority that have found no place.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FailedGroup {
+    /// One of them.
+    pub task: TaskId,
+    /// The number of freed rows at their last pass.
+    pub seen: usize,
 }
 
 /// The tasks that have chosen to wait under `least-loss`, and the time at which they decide again.

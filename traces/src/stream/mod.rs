@@ -20,7 +20,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use traces_model::error::TraceError;
 use traces_model::history::History;
-use traces_model::history::pieces::{Group, Numbering, Piece, Specimens, Totals, Whole};
+use traces_model::history::pieces::{
+    Group, LargeRequest, Numbering, Piece, Requests, Specimens, Totals,
+};
 use traces_model::usage::{Usage, UsageRow};
 use traces_tables::progress::{Step, Total};
 
@@ -48,7 +50,7 @@ pub struct Sizes {
 impl Sizes {
     /// Our choices: a trace that is held whole takes about 50 MB, and a pause after so many tasks costs a few percent.
     pub const USUAL: Self =
-        Self { whole_task_count: 1 << 16, whole_us: 24 * 3_600_000_000, piece_task_count: 1 << 13 };
+        Self { whole_task_count: 1 << 16, whole_us: 24 * 3_600_000_000, piece_task_count: 1 << 11 };
 }
 
 /// How a caller wants a trace.
@@ -106,6 +108,7 @@ pub(crate) struct Contents {
     index: Index,
     most_alive_count: u64,
     totals: Totals,
+    large_request: LargeRequest,
     specimens: Specimens,
     /// The table of usage, if it is in this stream's file.
     usage: Option<UsageIndex>,
@@ -118,6 +121,7 @@ pub(crate) struct Writer {
     sorter: Sorter,
     crowd: Crowd,
     totals: Totals,
+    requests: Requests,
     specimens: Specimens,
     usage: Option<UsageIndex>,
 }
@@ -129,6 +133,7 @@ impl Writer {
             sorter: Sorter::default(),
             crowd: Crowd::default(),
             totals: Totals::default(),
+            requests: Requests::default(),
             specimens: Specimens::default(),
             usage: None,
         }
@@ -155,6 +160,7 @@ impl Writer {
     /// Adds the jobs of a piece, which must have whole groups.
     pub(crate) fn add(&mut self, piece: Piece) -> Result<(), TraceError> {
         self.totals.add(&piece);
+        self.requests.add(&piece.history.cell, piece.folds.iter().map(|fold| fold.count));
         self.specimens.add(&piece);
         for group in &piece.into_groups() {
             self.crowd.add(group);
@@ -164,11 +170,12 @@ impl Writer {
     }
 
     pub(crate) fn finish(self) -> Result<(Files, Contents), TraceError> {
-        let Self { sizes, sorter, crowd, totals, specimens, usage } = self;
+        let Self { sizes, sorter, crowd, totals, requests, specimens, usage } = self;
         let (files, index) = sorter.finish()?;
+        let (most_alive_count, large_request) = (crowd.most(), requests.large());
         Ok((
             files,
-            Contents { sizes, index, most_alive_count: crowd.most(), totals, specimens, usage },
+            Contents { sizes, index, most_alive_count, totals, large_request, specimens, usage },
         ))
     }
 }
@@ -205,6 +212,12 @@ impl Stream {
     #[must_use]
     pub const fn totals(&self) -> Totals {
         self.contents.totals
+    }
+
+    /// Returns the size of a large task among all jobs.
+    #[must_use]
+    pub const fn large_request(&self) -> LargeRequest {
+        self.contents.large_request
     }
 
     /// Iterates over the groups that begin at or after a time, by their beginnings.
@@ -305,7 +318,7 @@ impl Recording {
         }
         history.clear_jobs();
         specimens.append_to(&mut history);
-        history.set_whole(Some(Whole { totals: *totals, first_tasks: Vec::new() }));
+        history.set_whole(Some((*totals).into()));
         Ok(Self { history, stream: Some(Arc::new(stream)) })
     }
 

@@ -64,6 +64,7 @@ impl Paused {
             .chain(blocked.map(|saved| saved.number))
             .chain(expected)
             .chain(of_open_jobs)
+            .chain(self.kernel.unheard_tasks())
             .collect()
     }
 

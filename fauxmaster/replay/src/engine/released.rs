@@ -151,6 +151,7 @@ impl From<StoredScheduler> for SavedScheduler {
             work: stored.paces,
             numbering: Numbering { first_of_job: stored.starts, new_numbers: stored.numbers },
             resized: Vec::new(),
+            unheard: Vec::new(),
         }
     }
 }

@@ -3,14 +3,14 @@
 
 use scheduler::PassOptions;
 use traces_model::history::History;
-use traces_model::history::pieces::Piece;
+use traces_model::history::pieces::LargeRequest;
 
 use super::paused::Paused;
 use super::{End, Engine};
 use crate::failure::Failure;
 use crate::kernel::{Kernel, Setup};
 use crate::metrics::collectors::efficiency::Efficiency;
-use crate::metrics::packing::Charges;
+use crate::metrics::packing::LargeTask;
 use crate::options::Options;
 use crate::replayed::Replayed;
 use crate::report::{Report, Unbalanced};
@@ -37,9 +37,11 @@ pub trait Stretches {
         Vec::new()
     }
 
-    /// Calls `visit` with pieces that have all tasks, if the first stretch does not stand for these.
+    /// Returns the size of a large task, if the first stretch does not stand for all tasks.
     #[doc(hidden)]
-    fn each_piece(&self, _visit: &mut dyn FnMut(&Piece)) {}
+    fn large_request(&self) -> Option<LargeRequest> {
+        None
+    }
 
     /// Does the same as [`Stretches::next`], and says what is known about later stretches.
     #[doc(hidden)]
@@ -188,23 +190,16 @@ impl<'s> Replay<'s> {
         end_us: Option<u64>,
         watch: &mut dyn Watch,
     ) -> Result<Option<(Replayed, Efficiency)>, Failure> {
-        let mut charges =
-            (self.paused.is_none() && !self.options.is_unlimited).then(Charges::default);
-        if let Some(charges) = &mut charges {
-            self.stretches.each_piece(&mut |piece| {
-                let counts = piece.folds.iter().map(|fold| fold.count as usize);
-                charges.add(&piece.history.cell, counts, self.options.accounting);
-            });
-        }
+        let large_request = self.stretches.large_request();
         let KnownStretch { stretch, has_all_arrivals, failure } =
             self.stretches.next_known(self.paused.as_mut()).expect("the history goes on");
         let original = stretch.history;
         let end_us = end_us.unwrap_or(u64::MAX);
         let until_us = stretch.until_us.min(end_us);
-        if let Some(charges) = charges.as_mut().filter(|charges| charges.is_empty()) {
-            charges.add(&original.cell, std::iter::repeat(1), self.options.accounting);
-        }
-        let large_task = charges.map(|charges| charges.large_task());
+        let large_task = (self.paused.is_none() && !self.options.is_unlimited).then(|| {
+            let request = large_request.unwrap_or_else(|| LargeRequest::of(&original.cell));
+            LargeTask::of(request, self.options.accounting)
+        });
         watch.begins(original);
 
         // A session borrows its cell, so each change of limits needs a new engine on a changed copy of the history.

@@ -19,7 +19,10 @@ use crate::watch::Watch;
 
 impl<'a, 'w> Kernel<'a, 'w> {
     pub(crate) fn save(mut self) -> SavedKernel {
-        self.session.flush_events();
+        // Hooks must not notice that a trace is on disk. Other pauses do for them what they did in released versions.
+        if !self.setup.history.is_stretch() {
+            self.session.flush_events();
+        }
         self.read_usage();
         if let Some(timeline) = &self.timeline {
             self.record.finished = timeline.take_finished_jobs();
@@ -35,9 +38,10 @@ impl<'a, 'w> Kernel<'a, 'w> {
         expected.sort_unstable();
 
         let (serial_dispatch, shared_dispatch) = self.session.save_dispatch();
+        let tasks = touched.map(|number| SavedTask { number, task: self.tasks[number] }).collect();
         SavedKernel {
             now_us: self.now_us,
-            tasks: touched.map(|number| SavedTask { number, task: self.tasks[number] }).collect(),
+            tasks,
             machines: self.machines.save(),
             expected,
             next_pass_us: self.agenda.next_pass_us(),
@@ -50,19 +54,24 @@ impl<'a, 'w> Kernel<'a, 'w> {
         }
     }
 
-    fn save_scheduler(&self) -> SavedScheduler {
+    fn save_scheduler(&mut self) -> SavedScheduler {
+        let mut session = self.session.save();
+        if !self.setup.history.is_stretch() {
+            session.forget_failures();
+        }
         let stranded = self
             .stranded
             .iter()
             .map(|(&machine, tasks)| Stranded { machine, tasks: tasks.clone() });
         let work = (0..).zip(&self.work).map(|(number, &counter)| SavedWork { number, counter });
         SavedScheduler {
-            session: self.session.save(),
+            session,
             stranded: stranded.collect(),
             blocked: self.dependencies.blocked_tasks(),
             work: work.filter(|saved| saved.counter != WorkCounter::default()).collect(),
             numbering: Numbering::unchanged(self.setup.history),
             resized: self.resized.clone(),
+            unheard: self.session.take_events(),
         }
     }
 
@@ -146,10 +155,15 @@ impl<'a, 'w> Kernel<'a, 'w> {
     }
 
     fn restore_scheduler(&mut self, saved: SavedScheduler, dispatch: SavedDispatch) {
-        let SavedScheduler { session, stranded, blocked, work, numbering, resized } = saved;
+        let SavedScheduler { session, stranded, blocked, work, numbering, resized, unheard } =
+            saved;
         let renamed = |old| Some(self.tasks.id_of_version(numbering.of_id(old)?));
         self.session.restore(session, &renamed, self.now_ms());
         self.session.restore_dispatch(dispatch, &renamed, &|task| self.tasks.id_if_undecided(task));
+        for mut event in unheard {
+            event.task = renamed(event.task).expect("the stretch has kept the task");
+            self.session.tell(event);
+        }
 
         for Stranded { machine, tasks } in stranded {
             self.stranded.insert(machine, numbering.of_all(&tasks));

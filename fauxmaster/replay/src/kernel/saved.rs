@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use cell::{MachineId, TaskId};
 use scheduler::internal::{self, SavedSerial, SavedShared};
+use scheduler::own::Event;
 use serde::{Deserialize, Serialize};
 use traces_model::history::{History, TaskNumber};
 
@@ -55,6 +56,9 @@ pub(crate) struct SavedScheduler {
     /// The tasks whose limits have changed. The replay goes on from such a pause at once, so it is never stored.
     #[serde(skip)]
     pub resized: Vec<TaskNumber>,
+    /// The events of which the hooks have not heard yet. They are not stored, because the state of the hooks is not either.
+    #[serde(skip)]
+    pub unheard: Vec<Event>,
 }
 
 /// The tasks that are pinned to a machine that is down.
@@ -111,6 +115,13 @@ impl Numbering {
 }
 
 impl SavedKernel {
+    /// Iterates over the tasks of whose events the hooks have not heard yet.
+    pub(crate) fn unheard_tasks(&self) -> impl Iterator<Item = TaskNumber> {
+        self.scheduler.iter().flat_map(|saved| {
+            saved.unheard.iter().filter_map(|event| saved.numbering.of_id(event.task))
+        })
+    }
+
     /// Gives all tasks the numbers of the next stretch. Tasks without a new number are forgotten.
     pub(crate) fn renumber(&mut self, new: &impl Fn(TaskNumber) -> Option<TaskNumber>) {
         let update =

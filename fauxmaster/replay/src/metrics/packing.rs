@@ -1,11 +1,10 @@
 //! Stranded resources, fragmentation and empty machines, kept current machine by machine, so that
 //! their means over time are exact and do not depend on the samples.
 
-use std::collections::BTreeMap;
-
-use cell::{Cell, Resources};
+use cell::{Bytes, MilliCpu, Resources, Task};
 use scheduler::{Accounting, Snapshot};
 use serde::{Deserialize, Serialize};
+use traces_model::history::pieces::LargeRequest;
 
 use super::sparse_rows::SparseRows;
 
@@ -80,43 +79,22 @@ pub(crate) struct LargeTask {
     milli_gpu: i64,
 }
 
-/// The number of tasks with each charge, resource by resource.
-#[derive(Debug, Default)]
-pub(crate) struct Charges([BTreeMap<u64, usize>; 3]);
-
-impl Charges {
-    /// Adds the tasks of a cell, each of which stands for so many.
-    pub(crate) fn add(
-        &mut self,
-        cell: &Cell,
-        counts: impl Iterator<Item = usize>,
-        accounting: Accounting,
-    ) {
-        for ((.., task), count) in
-            cell.tasks().zip(counts).filter(|((_, job, _), _)| !job.tied_to_machines)
-        {
-            let Resources { cpu, ram, gpu, .. } = accounting.charge(task);
-            for (counts, amount) in self.0.iter_mut().zip([cpu.0, ram.0, gpu.total().0]) {
-                *counts.entry(amount).or_default() += count;
-            }
-        }
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0[0].is_empty()
-    }
-
-    /// Returns the reference task of fragmentation: the 90th percentile of each resource.
-    pub(crate) fn large_task(&self) -> LargeTask {
-        let [milli_cpu, bytes, milli_gpu] = self.0.each_ref().map(|counts| {
-            let mut left = (counts.values().sum::<usize>() * 9).div_ceil(10);
-            let reaches = |(_, count): &(&u64, &usize)| {
-                left = left.saturating_sub(**count);
-                left == 0
-            };
-            counts.iter().find(reaches).map_or(0, |it| it.0.cast_signed())
+impl LargeTask {
+    /// Returns what a large request is charged.
+    pub(crate) fn of(request: LargeRequest, accounting: Accounting) -> Self {
+        let amounts = |milli_cpu, bytes| Resources {
+            cpu: MilliCpu(milli_cpu),
+            ram: Bytes(bytes),
+            ..Resources::default()
+        };
+        let reservation = Some(amounts(request.reserved_milli_cpu, request.reserved_bytes));
+        let charge = accounting.charge(&Task {
+            reservation,
+            ..Task::new(0, amounts(request.milli_cpu, request.bytes))
         });
-        LargeTask { milli_cpu, bytes, milli_gpu }
+        let [milli_cpu, bytes, milli_gpu] =
+            [charge.cpu.0, charge.ram.0, request.milli_gpu].map(u64::cast_signed);
+        Self { milli_cpu, bytes, milli_gpu }
     }
 }
 
@@ -155,9 +133,8 @@ impl PackedCell {
     /// Measures a cell by the formulas of a replay.
     #[must_use]
     pub fn of(snapshot: &Snapshot<'_>) -> Self {
-        let mut charges = Charges::default();
-        charges.add(snapshot.cell(), std::iter::repeat(1), snapshot.accounting());
-        let mut gauge = Gauge::new(snapshot.machine_count(), charges.large_task());
+        let large_task = LargeTask::of(LargeRequest::of(snapshot.cell()), snapshot.accounting());
+        let mut gauge = Gauge::new(snapshot.machine_count(), large_task);
         let packing = gauge.read(snapshot).into_packing(|millionths| millionths as f64);
         Self { packing, stranded: gauge.stranded() }
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use cell::Job;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use super::{Fold, Piece};
 use crate::history::{Act, Arrival, Decision, Family, History, Life, Outside, TaskNumber, What};
@@ -12,14 +13,16 @@ use crate::keys::{TaskKey, original_job, small};
 use crate::usage::UsageRow;
 
 /// The jobs of one group, with all that concerns them. Tasks, acts and families have numbers within the group.
+///
+/// In many traces a group is a single task, which then needs no allocation for these lists.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Group {
-    jobs: Vec<Job>,
-    folds: Vec<Fold>,
-    lives: Vec<Life>,
-    acts: Vec<Act>,
+    jobs: SmallVec<[Job; 1]>,
+    folds: SmallVec<[Fold; 1]>,
+    lives: SmallVec<[Life; 1]>,
+    acts: SmallVec<[Act; 1]>,
     /// Sorted.
-    outside: Vec<Outside>,
+    outside: SmallVec<[Outside; 1]>,
     families: Vec<Family>,
     dependencies: Vec<(u64, Vec<u64>)>,
     /// By time.
@@ -100,7 +103,7 @@ impl Group {
         let acts = match self.lives.last().filter(|last| self.acts[range(last)] == *own) {
             Some(last) => last.acts.clone(),
             None => {
-                self.acts.extend(own);
+                self.acts.extend_from_slice(own);
                 small(self.acts.len() - own.len())..small(self.acts.len())
             }
         };

@@ -5,9 +5,10 @@
 //!
 //! - `group`: the jobs that have to be in one piece, in the form in which they are stored.
 //! - `totals`: what a piece has to know of the whole.
-//! - `specimens`: a job of each kind in the whole.
+//! - `specimens`: a job of each kind in the whole. `requests`: the size of a large task in it.
 
 mod group;
+mod requests;
 mod specimens;
 mod totals;
 
@@ -18,6 +19,7 @@ use cell::{Job, Task};
 use serde::{Deserialize, Serialize};
 
 pub use self::group::{Group, groups};
+pub use self::requests::{LargeRequest, Requests};
 pub use self::specimens::{Specimens, is_copy};
 pub use self::totals::{Copied, Numbering, Totals, Whole};
 use crate::history::{Arrival, Decision, History, Life, Outside, TaskNumber, What};

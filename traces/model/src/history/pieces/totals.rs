@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fold, Piece};
 use crate::history::{Arrival, DecisionKind, History, TaskNumber, What};
-use crate::keys::JOB_IDS;
+use crate::keys::{JOB_IDS, small};
 
 /// Sums and extremes over all jobs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,8 @@ pub struct Totals {
     pub last_submit_us: Option<u64>,
     /// Whether some task is there at the beginning.
     pub has_initial_tasks: bool,
+    /// Whether some task arrives through another task, at a time that only a replay can tell.
+    pub has_indirect_arrivals: bool,
     /// Whether some job follows another.
     pub has_dependencies: bool,
     decision_count: u64,
@@ -51,6 +53,8 @@ impl Totals {
         for life in &history.lives {
             self.last_copy = self.last_copy.max(life.key.job / JOB_IDS);
             self.has_initial_tasks |= life.arrival == Arrival::AtBeginning;
+            self.has_indirect_arrivals |=
+                matches!(life.arrival, Arrival::FromParent { .. } | Arrival::ByUpdate);
         }
         let last = history.outside.iter().rfind(|event| matches!(event.what, What::Submit(_)));
         self.last_submit_us = self.last_submit_us.max(last.map(|event| event.time_us));
@@ -130,20 +134,33 @@ impl Numbering {
 pub struct Whole {
     /// The totals of the whole.
     pub totals: Totals,
-    /// For each job, the number of its first task in the whole. It is empty unless the replay needs it.
-    pub first_tasks: Vec<u64>,
+    /// Where each job is in the whole. It is empty unless the replay needs it.
+    jobs: Vec<JobInWhole>,
+}
+
+impl From<Totals> for Whole {
+    fn from(totals: Totals) -> Self {
+        Self { totals, jobs: Vec::new() }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct JobInWhole {
+    position: u32,
+    first_task: u64,
 }
 
 impl Piece {
     /// Tells the history of the whole, and with a `numbering` also the numbers that its tasks have there.
     pub fn set_whole(&mut self, totals: Totals, numbering: Option<&Numbering>) {
-        let first_tasks = |numbering: &Numbering| {
-            self.jobs()
-                .map(|(_, tasks)| numbering.first_task(self.folds[tasks.start].place))
-                .collect()
+        let jobs = |numbering: &Numbering| {
+            let in_whole = |place| JobInWhole {
+                position: small(numbering.job(place)),
+                first_task: numbering.first_task(place),
+            };
+            self.jobs().map(|(_, tasks)| in_whole(self.folds[tasks.start].place)).collect()
         };
-        self.history.whole =
-            Some(Whole { totals, first_tasks: numbering.map(first_tasks).unwrap_or_default() });
+        self.history.whole = Some(Whole { totals, jobs: numbering.map(jobs).unwrap_or_default() });
     }
 
     /// Follows a change of `history` that has added these copies at its end, each round of copies after the one before.
@@ -172,6 +189,13 @@ impl History {
         self.whole = whole;
     }
 
+    /// Whether the history has only some jobs of a longer one.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_stretch(&self) -> bool {
+        self.whole.is_some()
+    }
+
     /// Returns the totals of the whole trace, also if this history has only some of its jobs.
     #[doc(hidden)]
     #[must_use]
@@ -185,9 +209,15 @@ impl History {
     pub fn number_in_whole(&self, task: TaskNumber) -> u64 {
         let Some(whole) = &self.whole else { return task.into() };
         let job = self.job_of(task).index();
-        match whole.first_tasks.get(job) {
-            Some(first) => first + u64::from(task - self.first_numbers[job]),
+        match whole.jobs.get(job) {
+            Some(known) => known.first_task + u64::from(task - self.first_numbers[job]),
             None => task.into(),
         }
+    }
+
+    /// Iterates over the positions that the jobs have in the whole trace. There are none if the history is whole.
+    #[doc(hidden)]
+    pub fn positions_in_whole(&self) -> impl Iterator<Item = u32> {
+        self.whole.iter().flat_map(|whole| &whole.jobs).map(|job| job.position)
     }
 }

@@ -1,0 +1,282 @@
+//! The offered load of traces whose demand is known without a replay: job logs, and lists of independent tasks.
+
+use std::collections::BTreeMap;
+
+use cell::{Cell, Job, Task};
+use scheduler::Accounting;
+use scheduler::own::Hooks;
+use traces_model::history::pieces::Piece;
+use traces_model::history::{Arrival, History, Life, Outside, What};
+
+use crate::offered_load::{OfferedLoad, Overload};
+use crate::report::ratio;
+use crate::{NeverRan, Options};
+
+/// An amount for each account of the offered load.
+type Amounts = [i128; 5];
+
+/// Demand over time. It holds only the changes that are not settled yet.
+#[derive(Debug)]
+struct Curve {
+    /// Of CPU, memory and GPU.
+    capacity: [u64; 3],
+    changes: BTreeMap<u64, Amounts>,
+    settled_us: u64,
+    /// The demand at `settled_us`.
+    demand: Amounts,
+    /// The integral of the demand, also of what is not settled.
+    work: Amounts,
+    overload: Overload,
+}
+
+impl Curve {
+    fn new(cell: &Cell) -> Self {
+        let owned = cell.machines.iter().filter(|machine| !machine.terms().is_spare);
+        let capacity = owned.map(|machine| &machine.capacity).fold([0_u64; 3], |sums, size| {
+            let amounts = [size.cpu.0, size.ram.0, u64::from(size.gpu_count) * 1000];
+            std::array::from_fn(|resource| sums[resource].saturating_add(amounts[resource]))
+        });
+        Self {
+            capacity,
+            changes: BTreeMap::new(),
+            settled_us: 0,
+            demand: [0; 5],
+            work: [0; 5],
+            overload: Overload::default(),
+        }
+    }
+
+    /// Adds a run that does not begin in the settled time.
+    fn add(&mut self, from_us: u64, length_us: u64, amounts: Amounts) {
+        for (time_us, sign) in [(from_us, 1), (from_us.saturating_add(length_us), -1)] {
+            add_times(self.changes.entry(time_us).or_default(), amounts, sign);
+        }
+        add_times(&mut self.work, amounts, length_us.into());
+    }
+
+    /// Settles the time up to `until_us`, before which no further run begins.
+    fn settle(&mut self, until_us: u64) {
+        while let Some(entry) = self.changes.first_entry().filter(|entry| *entry.key() <= until_us)
+        {
+            let (time_us, change) = entry.remove_entry();
+            let demand = self.demand.map(|amount| u64::try_from(amount).unwrap_or(u64::MAX));
+            self.overload.add(time_us - self.settled_us, demand, self.capacity);
+            add_times(&mut self.demand, change, 1);
+            self.settled_us = time_us;
+        }
+    }
+}
+
+fn add_times(sums: &mut Amounts, amounts: Amounts, factor: i128) {
+    sums.iter_mut().zip(amounts).for_each(|(sum, amount)| *sum += factor * amount);
+}
+
+/// Returns the time at which the first job of a piece begins. The jobs of later pieces of a stream begin no earlier.
+fn first_us(history: &History) -> u64 {
+    if history.lives.iter().any(|life| life.arrival == Arrival::AtBeginning) {
+        return 0;
+    }
+    let first = history.outside.iter().find(|event| event.what.task().is_some());
+    let decided_us = history.decisions.first().map_or(u64::MAX, |decision| decision.time_us);
+    first.map_or(0, |event| event.time_us.min(decided_us))
+}
+
+fn is_offered(life: &Life, history: &History, never_ran: NeverRan) -> bool {
+    life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran
+}
+
+/// The demand of a job log if nobody waits.
+#[derive(Debug)]
+pub struct LogDemand(Curve);
+
+impl LogDemand {
+    /// Begins without jobs, on the machines of a history.
+    #[must_use]
+    pub fn new(history: &History) -> Self {
+        Self(Curve::new(&history.cell))
+    }
+
+    /// Adds the jobs of a history, or of the next piece of its stream.
+    pub fn add(&mut self, history: &History, accounting: Accounting, never_ran: NeverRan) {
+        // Such a task counts from the beginning, in whichever piece it is.
+        if !history.totals().has_indirect_arrivals {
+            self.0.settle(first_us(history));
+        }
+        // A task whose submission is after the end of a window has no time.
+        let begun_us =
+            |life: &Life| (life.arrival != Arrival::FromOutside).then_some(history.begin_us);
+        let mut arrived_us: Vec<Option<u64>> = history.lives.iter().map(begun_us).collect();
+        for Outside { time_us, what } in &history.outside {
+            if let What::Submit(task) = *what {
+                arrived_us[task as usize] = Some(*time_us);
+            }
+        }
+        let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
+        for ((((id, _, task), life), arrives), from_us) in tasks.zip(arrived_us) {
+            let is_spare =
+                history.profile(id.job).task_counts.is_some_and(|counts| id.position >= counts[1]);
+            if arrives
+                && !is_spare
+                && is_offered(life, history, never_ran)
+                && let Some(from_us) = from_us
+                && let Some(length_us) = life.duration_us(&history.acts)
+            {
+                let charge = accounting.charge(task);
+                let amounts = [charge.cpu.0, charge.ram.0, charge.gpu.total().0, 0, 0];
+                self.0.add(from_us, length_us, amounts.map(i128::from));
+            }
+        }
+    }
+
+    /// Returns what [`of_job_log`](crate::offered_load::of_job_log) does, once all jobs of the history have been added.
+    #[must_use]
+    pub fn offered_load(mut self, history: &History) -> Option<OfferedLoad> {
+        self.0.settle(u64::MAX);
+        let Curve { capacity, work, overload, .. } = self.0;
+        let span_us = history.totals().last_submit_us? - history.begin_us;
+        let mean = |account: usize| match capacity.get(account) {
+            Some(&all @ 1..) => work[account] as f64 / (all as f64 * span_us as f64),
+            Some(0) | None => -1.0,
+        };
+        (span_us > 0 && capacity != [0; 3])
+            .then(|| OfferedLoad::of(std::array::from_fn(mean), &overload))
+    }
+}
+
+/// The demand of tasks that run once and do not depend on each other, on machines that stay.
+///
+/// It gives the result of [`measure`](crate::offered_load::measure), which takes about half as long as the replay itself.
+#[derive(Debug)]
+pub struct PlainDemand<'a> {
+    options: &'a Options,
+    begin_us: u64,
+    end_us: u64,
+    /// `None` once a task has turned out not to be plain.
+    curve: Option<Curve>,
+}
+
+impl<'a> PlainDemand<'a> {
+    /// Begins without jobs. Returns `None` if the trace or the options need the replay.
+    #[must_use]
+    pub fn new(history: &History, options: &'a Options) -> Option<Self> {
+        let totals = history.totals();
+        let is_plain = !totals.has_dependencies
+            && !totals.has_indirect_arrivals
+            && !totals.has_decisions()
+            && !history.gangs
+            && history.cell.kube.is_none()
+            && history.log.profiles.is_empty()
+            && history.absent.is_empty()
+            && !history.cell.machines.is_empty()
+            && history.cell.machines.iter().all(|machine| !machine.terms().is_spare)
+            && history.outside.iter().all(|event| event.what.task().is_some())
+            && options.reclaim.is_none()
+            // Such a hook brings time limits.
+            && !options.policy.hooks().is_some_and(Hooks::schedules);
+        is_plain.then(|| Self {
+            options,
+            begin_us: history.begin_us,
+            end_us: history.end_us,
+            curve: Some(Curve::new(&history.cell)),
+        })
+    }
+
+    /// Adds the jobs of a history that is whole.
+    pub fn add_whole(&mut self, history: &History) {
+        let Some(runs) = self.runs(history) else { return self.curve = None };
+        // By time, so that the curve holds only the running tasks.
+        let mut numbers: Vec<u32> = (0..).take(runs.len()).collect();
+        numbers.sort_by_key(|&number| runs[number as usize].from_us);
+        let ids = history.ids();
+        for number in numbers {
+            let (id, run) = (ids[number as usize], runs[number as usize]);
+            self.curve.iter_mut().for_each(|curve| curve.settle(run.from_us));
+            self.add(history.cell.job(id.job), history.cell.task(id), run, 1);
+        }
+    }
+
+    /// Adds the jobs of the next piece of a stream.
+    pub fn add_piece(&mut self, Piece { history, folds, .. }: &Piece) {
+        let Some(runs) = self.runs(history) else { return self.curve = None };
+        self.curve.iter_mut().for_each(|curve| curve.settle(first_us(history)));
+        for (((_, job, task), run), fold) in history.cell.tasks().zip(runs).zip(folds) {
+            self.add(job, task, run, fold.count);
+        }
+    }
+
+    /// Returns when each task runs; `None` unless all are plain.
+    fn runs(&self, history: &History) -> Option<Vec<Run>> {
+        let mut runs = Vec::with_capacity(history.lives.len());
+        for ((id, job, _), life) in history.cell.tasks().zip(&history.lives) {
+            let has_relations = life.parent_in.is_some() || job.alloc_set.is_some();
+            let runs_once = life.repeated_count == 0
+                && life.acts.len() == usize::from(life.duration_us(&history.acts).is_some());
+            if has_relations || !runs_once || job.tied_to_machines || history.is_gang(id.job) {
+                return None;
+            }
+            let from_us = match life.arrival {
+                Arrival::AtBeginning => self.begin_us,
+                Arrival::FromOutside => u64::MAX,
+                Arrival::ByUpdate | Arrival::FromParent { .. } => return None,
+            };
+            runs.push(Run { from_us, until_us: self.end_us });
+        }
+
+        for &Outside { time_us, what } in &history.outside {
+            let run = &mut runs[what.task()? as usize];
+            match what {
+                What::Submit(_) if run.from_us == u64::MAX && time_us >= self.begin_us => {
+                    run.from_us = time_us
+                }
+                What::Kill(_) => run.until_us = run.until_us.min(time_us),
+                What::Submit(_)
+                | What::Update(..)
+                | What::Leave(_)
+                | What::Join(_)
+                | What::Resize(..) => return None,
+            }
+        }
+
+        for (run, life) in runs.iter_mut().zip(&history.lives) {
+            let length_us = match is_offered(life, history, self.options.never_ran) {
+                true => life.duration_us(&history.acts).unwrap_or(u64::MAX),
+                false => 0,
+            };
+            run.until_us = run.until_us.min(run.from_us.saturating_add(length_us));
+        }
+        Some(runs)
+    }
+
+    fn add(&mut self, job: &Job, task: &Task, run: Run, count: u32) {
+        let Some(curve) = self.curve.as_mut().filter(|_| run.from_us < run.until_us) else {
+            return;
+        };
+        let accounting = self.options.accounting;
+        let charge = accounting.charge(task);
+        let is_promised = job.priority.band().is_prod() && accounting.keeps_limits_apart();
+        let promised = if is_promised { task.limit } else { cell::Resources::default() };
+        let amounts =
+            [charge.cpu.0, charge.ram.0, charge.gpu.total().0, promised.cpu.0, promised.ram.0];
+        let of_all = amounts.map(|amount| i128::from(amount) * i128::from(count));
+        curve.add(run.from_us, run.until_us - run.from_us, of_all);
+    }
+
+    /// Returns the offered load once all jobs have been added; `None` if some are not plain.
+    #[must_use]
+    pub fn offered_load(self) -> Option<OfferedLoad> {
+        let mut curve = self.curve?;
+        curve.settle(u64::MAX);
+        let span_us = u128::from(self.end_us.saturating_sub(self.begin_us));
+        let [cpu, ram, gpu] = curve.capacity.map(|amount| u128::from(amount) * span_us);
+        let capacities = [cpu, ram, gpu, cpu, ram];
+        let mean = |account: usize| ratio(curve.work[account].unsigned_abs(), capacities[account]);
+        Some(OfferedLoad::of(std::array::from_fn(mean), &curve.overload))
+    }
+}
+
+/// The time in which a task runs if it never waits. It is empty if the task does not run.
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    from_us: u64,
+    until_us: u64,
+}
