@@ -1,7 +1,7 @@
 //! The columns of tasks, machines and finished jobs by their names. `_view.py` describes them.
 
+use cell::TaskId;
 use cell::kube::Labels;
-use cell::{JobId, TaskId};
 use pyo3::exceptions::{PyAttributeError, PyRuntimeError};
 use pyo3::prelude::*;
 use scheduler::Snapshot;
@@ -31,17 +31,6 @@ impl<R: Copy> Column<'_, R> {
     fn time(&self, value: impl Fn(R) -> Option<f64>) -> Made {
         self.of(|row| value(row).unwrap_or(f64::NAN))
     }
-}
-
-/// Marks ids, so that a position is never taken for one.
-const ID_MARK: i64 = 1 << 62;
-
-pub(crate) fn ids(py: Python<'_>, tasks: &[TaskId]) -> Made {
-    Column(py, tasks).of(|it| ID_MARK | i64::from(it.job.0) << 32 | i64::from(it.position))
-}
-
-pub(crate) fn task(id: i64) -> TaskId {
-    TaskId { job: JobId(((id ^ ID_MARK) >> 32) as u32), position: id as u32 }
 }
 
 fn resource(name: &str) -> PyResult<usize> {

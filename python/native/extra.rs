@@ -10,7 +10,7 @@ use traces::history::History;
 use traces::internal::{ExtraColumn, ExtraColumns, is_copy};
 use warnings::Warning;
 
-use crate::judge::warn;
+use crate::judge::{lock, warn};
 use crate::machines::array;
 use crate::now::names;
 
@@ -31,29 +31,42 @@ pub(crate) struct PackedColumn {
 /// The extra columns of one replay.
 pub(crate) struct Extra {
     table: Arc<ExtraColumns>,
-    /// The key of each task by its number, and the number of each job's first task.
-    keys: Vec<TaskKey>,
-    first_numbers: Vec<usize>,
+    keys: Mutex<Keys>,
     /// Whether some jobs are copies, which arrive at other times than their originals.
     has_copies: bool,
     /// The columns that hooks have read.
     read: Mutex<BTreeSet<usize>>,
 }
 
+/// The tasks of the present stretch.
+#[derive(Default)]
+struct Keys {
+    by_number: Vec<TaskKey>,
+    /// The number of each job's first task.
+    first_numbers: Vec<usize>,
+}
+
 impl Extra {
     /// Returns the extra columns of a history, if it has any.
     pub(crate) fn of(history: &History) -> Option<Self> {
         let table = Some(&history.log.extra_columns).filter(|table| !table.columns.is_empty())?;
-        let sizes = history.cell.jobs.iter().map(|job| job.tasks.len());
         Some(Self {
             table: Arc::clone(table),
-            keys: history.lives.iter().map(|life| life.key).collect(),
-            first_numbers: sizes
-                .scan(0, |next, size| Some(std::mem::replace(next, *next + size)))
-                .collect(),
+            keys: Mutex::default(),
             has_copies: history.lives.iter().any(|life| is_copy(life.key.job)),
             read: Mutex::default(),
         })
+    }
+
+    /// Goes on with the next stretch.
+    pub(crate) fn follow(&self, history: &History) {
+        let sizes = history.cell.jobs.iter().map(|job| job.tasks.len());
+        *lock(&self.keys) = Keys {
+            by_number: history.lives.iter().map(|life| life.key).collect(),
+            first_numbers: sizes
+                .scan(0, |next, size| Some(std::mem::replace(next, *next + size)))
+                .collect(),
+        };
     }
 
     pub(crate) fn columns(&self) -> &[ExtraColumn] {
@@ -75,10 +88,13 @@ impl Extra {
             warn(py, &warning)?;
         }
 
-        let rows = tasks.iter().map(|task| {
-            let number = self.first_numbers.get(task.job.index())? + task.position as usize;
-            self.table.row_of(*self.keys.get(number)?)
-        });
+        let keys = lock(&self.keys);
+        let row_of = |task: &TaskId| {
+            let number = keys.first_numbers.get(task.job.index())? + task.position as usize;
+            self.table.row_of(*keys.by_number.get(number)?)
+        };
+        let rows = tasks.iter().map(row_of).collect::<Vec<_>>().into_iter();
+        drop(keys);
         match column.is_text() {
             true => names(py, rows.map(|row| column.text(row))),
             false => array(py, rows.map(|row| column.number(row)).collect()),

@@ -12,7 +12,6 @@ use pyo3::prelude::*;
 use scheduler::Policy;
 use scheduler::own::{Asked, Event, Hooks, Judge, View};
 
-use crate::columns;
 use crate::judge::Function;
 use crate::lens::{Lens, Source};
 use crate::machines::array;
@@ -48,9 +47,12 @@ impl Method {
     fn ask<T: Element>(&self, source: Source<'_, '_, '_, '_>, tasks: &[TaskId]) -> Vec<T> {
         self.function.look_up();
         self.function.or_fail(Python::attach(|py| {
-            Lens::lend(py, source, self.function.extra.get(), |lens| {
-                let answer =
-                    self.call.bind(py).call1((&self.name, lens, columns::ids(py, tasks)?))?;
+            Lens::lend(py, source, &self.function, |lens| {
+                let answer = self.call.bind(py).call1((
+                    &self.name,
+                    lens,
+                    self.function.ids.of(py, tasks)?,
+                ))?;
                 Ok(answer.cast::<PyArray1<T>>()?.to_vec()?)
             })
         }))
@@ -59,14 +61,14 @@ impl Method {
     fn tell(&self, view: &View<'_>, events: &[Event]) {
         self.function.look_up();
         self.function.or_fail(Python::attach(|py| {
-            Lens::lend(py, Source::Cell(view.snapshot), self.function.extra.get(), |lens| {
+            Lens::lend(py, Source::Cell(view.snapshot), &self.function, |lens| {
                 let tasks: Vec<TaskId> = events.iter().map(|it| it.task).collect();
                 let row =
                     |it: &Event| it.machine.and_then(|row| i64::try_from(row).ok()).unwrap_or(-1);
                 let seconds = array(py, events.iter().map(|it| it.time).collect())?;
                 let kinds = names(py, events.iter().map(|it| it.kind.name()))?;
                 let rows = array(py, events.iter().map(row).collect())?;
-                let ids = columns::ids(py, &tasks)?;
+                let ids = self.function.ids.of(py, &tasks)?;
                 self.call.bind(py).call1((&self.name, lens, ids, seconds, kinds, rows)).map(drop)
             })
         }));
@@ -133,14 +135,14 @@ impl Methods {
                 "timer" => hooks.timer(self.timing.0, self.timing.1, move |view| {
                     it.pairs(view, &[])
                         .into_iter()
-                        .map(|[id, row]| (columns::task(id), usize::try_from(row).ok()))
+                        .map(|[id, row]| (it.function.ids.task(id), usize::try_from(row).ok()))
                         .collect()
                 }),
                 "resize" => hooks.resize(self.timing.0, self.timing.2, move |view| {
                     let sizes = it.pairs(view, &[]).into_iter();
                     sizes
                         .map(|[id, count]| {
-                            (columns::task(id), count.try_into().unwrap_or(u32::MAX))
+                            (it.function.ids.task(id), count.try_into().unwrap_or(u32::MAX))
                         })
                         .collect()
                 }),

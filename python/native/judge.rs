@@ -15,6 +15,7 @@ use warnings::{Spelling, Warning};
 use crate::class_check::{ClassCheck, Scored};
 use crate::extra::Extra;
 use crate::gil::{attach_briefly, with_thread_state};
+use crate::ids::Ids;
 use crate::lens::{Lens, Source};
 use crate::machines::{Asker, Machines};
 use crate::memo::Memo;
@@ -53,6 +54,7 @@ pub(crate) struct Function {
     pub warns_at_once: bool,
     /// The extra columns of the replay's job table.
     pub extra: OnceLock<Arc<Extra>>,
+    pub ids: Arc<Ids>,
     meter: Arc<Meter>,
     failure: Mutex<Option<PyErr>>,
     refused: Mutex<Refused>,
@@ -101,6 +103,7 @@ impl Function {
             class_warning: OnceLock::new(),
             warns_at_once: true,
             extra: OnceLock::new(),
+            ids: Arc::default(),
             refused: Mutex::default(),
         }
     }
@@ -236,12 +239,9 @@ impl Function {
     ) -> PyResult<Bound<'py, PyAny>> {
         let function = self.function.bind(py);
         if self.sees_cell {
-            let ids = crate::columns::ids(py, &tasks.iter().map(|it| it.id).collect::<Vec<_>>())?;
-            return Lens::lend(
-                py,
-                Source::Cell(scene.snapshot),
-                self.extra.get(),
-                |lens| match self.reads_base {
+            let ids = self.ids.of(py, &tasks.iter().map(|it| it.id).collect::<Vec<_>>())?;
+            return Lens::lend(py, Source::Cell(scene.snapshot), self, |lens| {
+                match self.reads_base {
                     true => function.call1((
                         wanted,
                         machines,
@@ -250,8 +250,8 @@ impl Function {
                         PyArray1::from_slice(py, base),
                     )),
                     false => function.call1((wanted, machines, lens, ids)),
-                },
-            );
+                }
+            });
         }
         match &self.clock {
             None => function.call1((wanted, machines)),

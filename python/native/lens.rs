@@ -13,6 +13,8 @@ use scheduler::queue::{Queued, Round};
 
 use crate::columns::{self, Column};
 use crate::extra::Extra;
+use crate::ids::Ids;
+use crate::judge::Function;
 use crate::now::names;
 
 /// What a hook is asked about.
@@ -33,6 +35,7 @@ unsafe impl Send for Lent {}
 pub(crate) struct Lens {
     lent: Mutex<Option<Lent>>,
     extra: Option<Arc<Extra>>,
+    ids: Arc<Ids>,
 }
 
 /// Takes the source away again, also if the program unwinds.
@@ -48,13 +51,16 @@ impl Lens {
     pub(crate) fn lend<'py, T>(
         py: Python<'py>,
         source: Source<'_, '_, '_, '_>,
-        extra: Option<&Arc<Extra>>,
+        function: &Function,
         use_it: impl FnOnce(&Bound<'py, Self>) -> PyResult<T>,
     ) -> PyResult<T> {
         // SAFETY: `Loan` removes the source before the borrowed values can go away, and nothing borrowed leaves `with`.
         let source = unsafe { std::mem::transmute::<Source<'_, '_, '_, '_>, Erased>(source) };
         let lent = Mutex::new(Some(Lent(source, thread::current().id())));
-        let lens = Bound::new(py, Self { lent, extra: extra.cloned() })?;
+        let lens = Bound::new(
+            py,
+            Self { lent, extra: function.extra.get().cloned(), ids: Arc::clone(&function.ids) },
+        )?;
         let _loan = Loan(lens.get());
         use_it(&lens)
     }
@@ -97,15 +103,19 @@ impl Lens {
             _ => Err(PyIndexError::new_err(format!("the queue has no job {position}"))),
         })
     }
-}
 
-fn tasks_of(view: &View<'_>, ids: &PyReadonlyArray1<'_, i64>) -> PyResult<Vec<cell::TaskId>> {
-    let known = |&id: &i64| Some(columns::task(id)).filter(|&it| view.has(it));
-    ids.as_array()
-        .iter()
-        .map(known)
-        .collect::<Option<_>>()
-        .ok_or_else(|| PyValueError::new_err("no task has this id"))
+    fn tasks_of(
+        &self,
+        view: &View<'_>,
+        ids: &PyReadonlyArray1<'_, i64>,
+    ) -> PyResult<Vec<cell::TaskId>> {
+        let known = |&id: &i64| Some(self.ids.task(id)).filter(|&it| view.has(it));
+        ids.as_array()
+            .iter()
+            .map(known)
+            .collect::<Option<_>>()
+            .ok_or_else(|| PyValueError::new_err("no task has this id"))
+    }
 }
 
 #[pymethods]
@@ -115,7 +125,7 @@ impl Lens {
     }
 
     fn ids(&self, py: Python<'_>, running: bool) -> PyResult<Py<PyAny>> {
-        self.read(|view| columns::ids(py, &if running { view.running() } else { view.waiting() }))
+        self.read(|view| self.ids.of(py, &if running { view.running() } else { view.waiting() }))
     }
 
     fn counts(&self) -> PyResult<(usize, usize)> {
@@ -133,7 +143,7 @@ impl Lens {
         self.read(|view| match table {
             "machines" => columns::of_machines(view, name, Column(py, &rows())),
             "finished" => columns::of_finished(view, name, Column(py, &rows())),
-            _ => columns::of_tasks(view, name, Column(py, &tasks_of(view, &ids)?)),
+            _ => columns::of_tasks(view, name, Column(py, &self.tasks_of(view, &ids)?)),
         })
     }
 
@@ -148,7 +158,7 @@ impl Lens {
             let label = |task| columns::pod_labels(view.snapshot, task)?.get(key);
             names(
                 py,
-                tasks_of(view, &ids)?
+                self.tasks_of(view, &ids)?
                     .into_iter()
                     .map(|task| label(task).map_or(default, String::as_str)),
             )
@@ -188,7 +198,7 @@ impl Lens {
     ) -> PyResult<Option<Py<PyAny>>> {
         let position = self.extra_names().iter().position(|&known| known == name);
         let Some((extra, position)) = self.extra.as_ref().zip(position) else { return Ok(None) };
-        self.read(|view| extra.values(py, position, &tasks_of(view, &ids)?)).map(Some)
+        self.read(|view| extra.values(py, position, &self.tasks_of(view, &ids)?)).map(Some)
     }
 
     /// Returns so many windows for each task, the latest first.
@@ -206,14 +216,18 @@ impl Lens {
                     .chain(std::iter::repeat(f64::NAN))
                     .take(count)
             };
-            crate::machines::array(py, tasks_of(view, &ids)?.into_iter().flat_map(of).collect())
+            crate::machines::array(
+                py,
+                self.tasks_of(view, &ids)?.into_iter().flat_map(of).collect(),
+            )
         })
     }
 
     /// Returns the CPU and RAM of each past hour for each task, the latest hour first.
     fn hourly_peaks(&self, py: Python<'_>, ids: PyReadonlyArray1<'_, i64>) -> PyResult<Py<PyAny>> {
         self.read(|view| {
-            let peaks = tasks_of(view, &ids)?.into_iter().flat_map(|task| view.hourly_peaks(task));
+            let peaks =
+                self.tasks_of(view, &ids)?.into_iter().flat_map(|task| view.hourly_peaks(task));
             crate::machines::array(
                 py,
                 peaks.flat_map(|peak| peak.unwrap_or([f64::NAN; 2])).collect(),
@@ -236,13 +250,14 @@ impl Lens {
                 at.ok_or_else(|| PyIndexError::new_err(format!("no machine has the row {row}")))
             };
             let rows: Vec<usize> = rows.as_array().iter().map(known).collect::<PyResult<_>>()?;
-            let speeds = tasks_of(view, &ids)?.into_iter().zip(task_counts.as_array()).flat_map(
-                |(task, &count)| {
-                    rows.iter().map(move |&row| {
-                        view.speeds_on(task, row, count.try_into().unwrap_or(0))[span]
-                    })
-                },
-            );
+            let speeds =
+                self.tasks_of(view, &ids)?.into_iter().zip(task_counts.as_array()).flat_map(
+                    |(task, &count)| {
+                        rows.iter().map(move |&row| {
+                            view.speeds_on(task, row, count.try_into().unwrap_or(0))[span]
+                        })
+                    },
+                );
             crate::machines::array(py, speeds.collect())
         })
     }

@@ -14,6 +14,7 @@
 //! - `class_check`: checks that the answers of a score may be remembered.
 //! - `machines`, `task` and `now`: what a function sees.
 //! - `hooks`, `lens` and `columns`: the same for the methods of a class. `extra`: the extra columns of a job table.
+//! - `ids`: the ids of tasks, which last for a whole replay.
 //! - `gil`: makes frequent calls from Rust's threads cheap.
 //! - `options`: options with the checks of the command line.
 //! - `meter` and `apart`: progress and Ctrl-C.
@@ -33,6 +34,7 @@ mod extra;
 mod fidelity;
 mod gil;
 mod hooks;
+mod ids;
 mod judge;
 mod lens;
 mod machines;

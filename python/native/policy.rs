@@ -92,10 +92,12 @@ impl Wish {
     /// Returns the policy that asks a judge.
     pub(crate) fn policy(&self, judge: &Arc<Function>) -> PyResult<Policy> {
         let judged = Policy::judged(self.name.clone(), "a Python function", judge.clone());
-        match &self.methods {
-            Some(methods) => methods.policy(judged, judge),
-            None => Ok(judged),
-        }
+        let policy = match &self.methods {
+            Some(methods) => methods.policy(judged, judge)?,
+            None => judged,
+        };
+        // The `Onlooker` of a replay tells the function.
+        Ok(policy.told_of_stretches())
     }
 
     /// Returns the option that names a built-in policy.

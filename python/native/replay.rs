@@ -186,8 +186,10 @@ impl Watch for Onlooker<'_> {
         if self.extra.is_none() && (self.judge.is_some() || self.records.is_some()) {
             self.extra = Extra::of(history).map(Arc::new);
         }
-        if let Some((judge, extra)) = self.judge.zip(self.extra.as_ref()) {
-            judge.extra.get_or_init(|| Arc::clone(extra));
+        let Some(judge) = self.judge else { return };
+        judge.ids.follow(history);
+        if let Some(extra) = &self.extra {
+            judge.extra.get_or_init(|| Arc::clone(extra)).follow(history);
         }
     }
 

@@ -32,6 +32,33 @@ def test_python_gets_the_same_records_of_a_trace_on_disk_as_of_one_in_memory(tmp
     assert on_disk.report["bands"] == in_memory["bands"]
 
 
+def test_a_custom_policy_sees_the_same_ids_and_columns_in_every_stretch(tmp_path):
+    rows = [f"j{job},{100 * job},250,1,10,{job}\n" for job in range(700)]
+    # These jobs are after the window. They would not fit the memory if the policy needed the whole trace.
+    rows += [f"late{job},{10**6 * (job + 1)},60,1,1000000,0\n" for job in range(1000)]
+    path = tmp_path / "jobs.csv"
+    path.write_text("id,submit,duration,cpu,tasks,number\n" + "".join(rows))
+    seen = {}
+
+    class Keeper(fm.Policy):
+        base = "best-fit"
+        every = 100
+        migration_cost = 0
+
+        def timer(self, cell):
+            running = cell.running
+            for key, job, index, number in zip(
+                running.id, running.job, running.index, running.number, strict=True
+            ):
+                assert job == f"j{number:.0f}"
+                assert seen.setdefault(key, (job, index)) == (job, index)
+            return dict.fromkeys(running.id[(running.index == 0) & (running.age > 190)], -1)
+
+    replay = fm.replay(path, Keeper, cluster=CLUSTER, columns="priority=100", for_="20h", warm_up="0s")
+    assert len(seen) == len(set(seen.values())) == 7000
+    assert len(replay.attempts) == 7000 + 700
+
+
 def test_the_memory_of_a_comparison_counts_its_threads(tmp_path):
     path = write_jobs(tmp_path, 100, 1_000_000)
     options = f"--cluster {CLUSTER} --policies best-fit,e-pvm --seeds 3 --threads 4 --out out".split()

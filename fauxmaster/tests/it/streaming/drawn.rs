@@ -89,6 +89,23 @@ impl Dice {
         if self.one_in(2) { format!("--queue {}", self.pick(&queues)) } else { String::new() }
     }
 
+    /// Sometimes writes a table of usage for most of these jobs, and returns its option.
+    fn usage_table(&mut self, names: impl Iterator<Item = String>, folder: &Path) -> String {
+        if !self.one_in(3) {
+            return String::new();
+        }
+        let mut table = "id,time,cpu,ram\n".to_owned();
+        for name in names {
+            for step in 0..self.below(6) {
+                let [time, cpu, ram] =
+                    [3000 * step + self.below(3000), self.below(30), 1 + self.below(4)];
+                writeln!(table, "{name},{time},{}.{},{ram}Gi", cpu / 10, cpu % 10).unwrap();
+            }
+        }
+        fs::write(folder.join("usage.csv"), table).unwrap();
+        format!(" --usage {}/usage.csv", folder.display())
+    }
+
     /// Returns the options that name a trace or a part of it.
     fn whole_or_part(&mut self, trace: &str) -> String {
         if self.one_in(6) {
@@ -156,7 +173,51 @@ pub(super) fn job_table(dice: &mut Dice, folder: &Path) -> String {
             "--cpu-contention",
         ],
     );
-    format!("{trace} {} {}{own}", dice.options(), dice.queue())
+    let options = dice.options();
+    let names = (0..40).map(|job| format!("j{job}")).chain(["web".to_owned()]);
+    let usage =
+        if options.contains("--usage") { String::new() } else { dice.usage_table(names, folder) };
+    format!("{trace} {options} {}{own}{usage}", dice.queue())
+}
+
+/// Writes a table of jobs that do not depend on each other. Returns the options of a replay.
+pub(super) fn plain_table(dice: &mut Dice, folder: &Path) -> String {
+    let mut table = "id,submit,start,end,cpu,ram,gpu,tasks,priority\n".to_owned();
+    for job in 0..40 {
+        let submit = 60 * dice.below(300);
+        let start = submit + dice.below(500);
+        let times = [start, start + 60 * dice.below(60)];
+        let [start, end] =
+            times.map(|time| if dice.one_in(8) { String::new() } else { time.to_string() });
+        let [cpu, ram, gpu] = [1 + dice.below(4), 1 + dice.below(6), dice.below(2)];
+        let [tasks, priority] = [dice.pick(&[1, 1, 2, 12]), dice.pick(&[0, 100, 200])];
+        writeln!(table, "j{job},{submit},{start},{end},{cpu},{ram}Gi,{gpu},{tasks},{priority}")
+            .unwrap();
+    }
+    fs::write(folder.join("jobs.csv"), table).unwrap();
+    let trace = dice.whole_or_part(&format!("jobs:{}/jobs.csv", folder.display()));
+    let own = dice.some_of(3, &["--offered-load 0.8", "--accounting reclaimed"]);
+    format!("{trace} --cluster 4:cpu=12,ram=24Gi,gpu=4 {}{own}", dice.options())
+}
+
+/// Writes Alibaba's tables of 2017, in which the batch tasks of a job are far apart. Returns the options of a replay.
+pub(super) fn alibaba_2017_tables(dice: &mut Dice, folder: &Path) -> String {
+    let joins = [0, 0, 0, dice.pick(&[0, 4000])];
+    let machines =
+        (1..).zip(joins).map(|(machine, time)| format!("{time},{machine},add,,16,0.5,1\n"));
+    fs::write(folder.join("server_event.csv"), String::from_iter(machines)).unwrap();
+    let mut table = String::new();
+    for task in 1..=40 {
+        let job = 1 + dice.below(15);
+        let created = 1000 * job + dice.below(1500);
+        let ended = if dice.one_in(10) { 0 } else { created + 60 * dice.below(40) };
+        let status = dice.pick(&["Terminated", "Terminated", "Failed", "Running", "Waiting"]);
+        let [count, cpu] = [dice.pick(&[1, 2, 12]), dice.pick(&[50, 200, 400])];
+        writeln!(table, "{created},{ended},{job},{task},{count},{status},{cpu},0.01").unwrap();
+    }
+    fs::write(folder.join("batch_task.csv"), table).unwrap();
+    let trace = dice.whole_or_part(&format!("alibaba-2017:{}", folder.display()));
+    format!("{trace} --lenient {} {}", dice.options(), dice.queue())
 }
 
 /// Writes a log in the Standard Workload Format. Returns the options of a replay.
@@ -331,11 +392,11 @@ pub(super) fn google_tables(dice: &mut Dice, folder: &Path) -> String {
     }
     let own = dice
         .some_of(4, &["--start empty --offered-load 0.7", "--machines-fail 2", "--cpu-contention"]);
-    format!(
-        "{trace} --lenient {}{own} {}",
-        dice.options().replace(" --usage model", ""),
-        dice.pick(&["", "", "--usage trace"])
-    )
+    let usage = match dice.one_in(3) {
+        true => " --usage trace".to_owned(),
+        false => dice.usage_table((1..700).map(|job| job.to_string()), folder),
+    };
+    format!("{trace} --lenient {}{own}{usage}", dice.options().replace(" --usage model", ""))
 }
 
 /// Writes Google's tables of 2019, with parents, dependencies and usage, in no order. Returns the options of a replay.

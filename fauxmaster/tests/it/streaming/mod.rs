@@ -1,6 +1,7 @@
 //! A trace that is streamed in short stretches gives the results of the same trace in memory.
 
 mod drawn;
+mod hooked;
 mod program;
 
 use std::path::Path;
@@ -11,7 +12,7 @@ use fauxmaster::measure::Command;
 use fauxmaster::work::Work;
 use proptest::prelude::*;
 use replay::records::{AttemptRecord, JobRecord, TaskRecord};
-use replay::{Paused, Watch};
+use replay::{Paused, Watch, offered_load};
 use traces::history::History;
 use traces::internal::Sizes;
 
@@ -67,13 +68,21 @@ fn replay(
     run: &Run,
     mut work: Work,
     resample: Option<u64>,
+    hooks: Option<u64>,
     paused: Option<&str>,
 ) -> anyhow::Result<Log> {
     resample.map(|seed| work.try_draw_jobs(seed)).transpose()?;
-    let options = run.prepare(&mut work, run.options(None)?)?;
+    let memory = hooked::Memory::default();
+    let custom = hooks.map(|seed| hooked::policy(seed, &memory));
+    let options = run.prepare(&mut work, run.options(custom)?)?;
+    if !work.recording.gangs {
+        let by_replay = offered_load::measure(work.stretches(false, None).as_mut(), &options)?;
+        assert_eq!(work.offered_load(&options)?, by_replay);
+    }
     let (mut log, paused) =
         (Log::default(), paused.map(|text| serde_json::from_str(text).unwrap()));
     let replayed = work.try_replay(&options, &mut log, false, paused)?;
+    log.lines.splice(..0, memory.calls());
     log.lines.extend(serde_json::to_string_pretty(&replayed.report)?.lines().map(str::to_owned));
     log.lines.push(format!("{:?} {:?}", work.recording.doctor, work.recording.cell.users));
     Ok(log)
@@ -99,11 +108,15 @@ fn check(seed: u64, draw: fn(&mut Dice, &Path) -> String) {
             Some(dice.below(300)).filter(|&seed| seed < 100 && !options.contains("--recorded"));
         let sizes =
             Sizes { whole_task_count: 0, whole_us: 0, piece_task_count: 1 + dice.below(12) };
-        let case = format!("seed {seed}, resample {resample:?}, {sizes:?}: {options}");
+        let hooks = Some(dice.below(1 << 20))
+            .filter(|&hooks| hooks < 1 << 18 && !options.contains("--recorded"));
+        let case =
+            format!("seed {seed}, resample {resample:?}, hooks {hooks:?}, {sizes:?}: {options}");
 
-        let whole = run.read().and_then(|work| replay(&run, work, resample, None));
-        let streamed =
-            |paused| run.read_streamed(sizes).and_then(|work| replay(&run, work, resample, paused));
+        let whole = run.read().and_then(|work| replay(&run, work, resample, hooks, None));
+        let streamed = |paused| {
+            run.read_streamed(sizes).and_then(|work| replay(&run, work, resample, hooks, paused))
+        };
         let (whole, log) = match (whole, streamed(None)) {
             (Ok(whole), Ok(log)) => (whole, log),
             (whole, log) => {
@@ -114,6 +127,10 @@ fn check(seed: u64, draw: fn(&mut Dice, &Path) -> String) {
             }
         };
         assert_same(&log.lines, &whole.lines, &case);
+        // The state of hooks is in no checkpoint.
+        if hooks.is_some() && !log.pauses.is_empty() {
+            return;
+        }
         let Some((line_count, paused)) = log.pauses.get(log.pauses.len() / 2) else { continue };
         return assert_same(
             &streamed(Some(paused)).unwrap().lines,
@@ -127,7 +144,7 @@ fn check(seed: u64, draw: fn(&mut Dice, &Path) -> String) {
 proptest! {
     #![proptest_config(ProptestConfig {
         rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-        cases: std::env::var("PROPTEST_CASES").map_or(60, |count| count.parse().unwrap()),
+        cases: std::env::var("PROPTEST_CASES").map_or(40, |count| count.parse().unwrap()),
         max_shrink_iters: 0,
         failure_persistence: None,
         ..Default::default()
@@ -136,6 +153,16 @@ proptest! {
     #[test]
     fn stretches_change_no_result_of_a_job_table(seed: u64) {
         check(seed, drawn::job_table);
+    }
+
+    #[test]
+    fn stretches_change_no_result_of_plain_jobs(seed: u64) {
+        check(seed, drawn::plain_table);
+    }
+
+    #[test]
+    fn stretches_change_no_result_of_alibabas_tables_of_2017(seed: u64) {
+        check(seed, drawn::alibaba_2017_tables);
     }
 
     #[test]

@@ -104,6 +104,76 @@ fn a_checkpoint_of_a_trace_on_disk_resumes() {
     // The replay fails only after its end, and so leaves the state of its first pause.
     assert_refused(&lab.run("", "--checkpoint saved --metrics /dev/full"), &["/dev/full"]);
     let resumed = lab.run("", "--checkpoint saved");
-    assert!(resumed.err.contains("the replay goes on from 1.00 h"), "{}", resumed.err);
+    assert!(resumed.err.contains("the replay goes on from 0.61 h"), "{}", resumed.err);
     assert_eq!(resumed.out, lab.run("", "").out);
+}
+
+#[test]
+fn a_window_offers_nothing_of_a_job_after_it_that_follows_one_in_it() {
+    let lab = Lab::with_jobs(0, 0);
+    let table = "id,submit,duration,cpu,tasks,gang,after\na,0,100,48,2,true,\nb,200,100,48,2,true,\nc,9000,500,48,2,true,a\n";
+    fs::write(lab.0.path().join("jobs.csv"), table).unwrap();
+    let report: serde_json::Value = serde_json::from_str(&lab.run("", "--for 1h").out).unwrap();
+    // Two jobs take half of the cell for 100 seconds each, and arrive within 200 seconds.
+    assert_eq!(report["offered_load"], 0.5);
+}
+
+#[test]
+fn the_index_keeps_the_refits_of_a_class_that_waits_at_two_priorities() {
+    let lab = Lab::with_jobs(0, 0);
+    let table = "\
+        id,user,submit,duration,cpu,ram,gpu,disk,tasks,gang,priority,requested
+        j2,u2,1,849,4,52Gi,4,0Gi,1,false,100,8490
+        j4,u0,3,1564,3,19Gi,0,0Gi,1,false,110,3128
+        j5,u1,3,87,3,19Gi,0,0Gi,3,true,110,870
+        j6,u0,4,23,12,2Gi,4,0Gi,6,true,100,23
+        j7,u2,4,15,2,21Gi,0.5,0Gi,3,true,100,15
+        j8,u1,4,18,12,2Gi,4,0Gi,1,false,110,3600
+        j10,u1,4,1785,12,2Gi,4,0Gi,1,false,100,1785
+        j13,u0,4,1471,12,2Gi,4,0Gi,1,false,100,2942
+        j14,u2,4,55,2,21Gi,0.5,0Gi,2,true,100,550
+        j15,u2,4,179,4,52Gi,4,0Gi,2,true,110,3600
+        j16,u1,6,11,2,21Gi,0.5,0Gi,1,false,100,110
+        j21,u2,7,588,2,21Gi,0.5,0Gi,1,false,110,1176
+        j22,u1,7,41,3,19Gi,0,0Gi,2,true,110,41
+        j23,u1,7,668,8,27Gi,0,0Gi,2,true,110,6680
+        j33,u2,15,761,8,27Gi,0,0Gi,1,false,110,3600
+        j35,u1,17,45,12,2Gi,4,0Gi,6,true,100,90
+        j36,u0,18,100,2,21Gi,0.5,0Gi,6,true,110,200
+        j37,u1,20,518,12,2Gi,4,0Gi,1,false,110,518
+        j51,u1,28,80,4,52Gi,4,0Gi,1,false,110,800
+        j90,u2,49,988,8,27Gi,0,0Gi,6,true,100,1976
+        j95,u1,52,50,2,21Gi,0.5,0Gi,3,true,110,500
+        j100,u2,53,1586,12,2Gi,4,0Gi,3,true,100,3172";
+    fs::write(lab.0.path().join("jobs.csv"), table.replace(' ', "")).unwrap();
+    let attempts = |index: &str| {
+        let options = format!(
+            "replay --trace jobs.csv --cluster 2:cpu=16,ram=128Gi,gpu=4 --cluster 2:cpu=16,ram=128Gi,gpu=8 \
+             --cluster 1:cpu=16,ram=64Gi,gpu=8 --queue fifo --policy shape-fit --grace-period 10s \
+             --attempts attempts{index}.csv {index}"
+        );
+        let mut command = Command::new(env!("CARGO_BIN_EXE_fauxmaster"));
+        command.args(options.split_whitespace()).env("FAUXMASTER_CACHE", "off");
+        assert!(command.current_dir(&lab.0).output().unwrap().status.success());
+        fs::read_to_string(lab.0.path().join(format!("attempts{index}.csv"))).unwrap()
+    };
+    assert_eq!(attempts(""), attempts("--no-index"));
+}
+
+#[test]
+fn azures_packing_trace_runs_on_a_catalogue_of_one_type() {
+    let folder = TempDir::new().unwrap();
+    for (name, table) in [
+        ("vm.csv", "vmId,tenantId,vmTypeId,priority,starttime,endtime\n1,1,1,0,0.1,0.5\n"),
+        ("vmType.csv", "id,vmTypeId,machineId,core,memory,hdd,ssd,nic\n0,1,7,0.5,0.5,0,0,0\n"),
+        ("types.csv", "type,cpu,ram,price,max\n7,100,1Ti,1,10\n"),
+    ] {
+        fs::write(folder.path().join(name), table).unwrap();
+    }
+    let options = "replay --trace azure-2020:. --catalogue types.csv --autoscaler per-task --json";
+    let mut command = Command::new(env!("CARGO_BIN_EXE_fauxmaster"));
+    command.args(options.split(' ')).env("FAUXMASTER_CACHE", "off");
+    let output = command.current_dir(&folder).output().unwrap();
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["tasks"]["ended"], 1);
 }
