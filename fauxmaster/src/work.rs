@@ -57,7 +57,9 @@ pub struct Work {
     pub(crate) warnings: Vec<Warning>,
     pub(crate) has_band_ratios: bool,
     /// Whether a policy asks what jobs have used in the past.
-    pub(crate) reads_past_usage: bool,
+    reads_past_usage: bool,
+    /// Whether a policy has hooks, for which tasks need ids that last.
+    has_hooks: bool,
     /// Whether reports name the offered load even if it was not set, which takes a replay of its own.
     pub(crate) measures_load: bool,
     /// The value of `--racks`.
@@ -120,6 +122,7 @@ impl Work {
             warnings: Vec::new(),
             has_band_ratios: false,
             reads_past_usage: false,
+            has_hooks: false,
             measures_load: true,
             rack_count: None,
             harm_limits: HarmLimits::default(),

@@ -26,6 +26,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) parents: Parents,
     /// The nodes of `--slurm-conf`, until a reader takes them.
     pub(crate) slurm_nodes: Vec<Machine>,
+    /// Whether the reader looks at the type of every machine, so that none may be left bare.
+    pub(crate) reads_machine_types: bool,
     /// The machines of `--catalogue` that are [left bare](History::bare_rows).
     pub(crate) bare_rows: Vec<Range<usize>>,
     /// Whether some job asks for a type of GPU, so that no machine can be left bare.
@@ -59,6 +61,7 @@ impl<'a> Reader<'a> {
             hash,
             parents: Parents::AsAsked,
             slurm_nodes: Vec::new(),
+            reads_machine_types: false,
             bare_rows: Vec::new(),
             has_gpu_types: false,
             holding: Holding::Whole(None),

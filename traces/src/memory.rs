@@ -17,6 +17,9 @@ pub const REPLAY_BYTES_A_TASK: u64 = 300;
 /// Less than the bytes that a task takes in a stretch, whose state is saved at each pause. We measured 2,100 at a pause.
 const STRETCH_BYTES_A_TASK: u64 = 1000;
 
+/// Less than the bytes that the lists of a job table's reader take for a row, also if the rows are on disk.
+const INDEX_BYTES_A_ROW: u64 = 24;
+
 /// Less memory than this is not worth a look at the cgroups.
 const UNCHECKED_BYTES: u64 = 8 << 20;
 
@@ -40,6 +43,8 @@ pub enum Held<'a> {
     Alive,
     /// They are the whole trace, which this option or policy needs, if it is known.
     Whole(Option<&'a str>),
+    /// They stand for the rows of a table that is being read.
+    Rows,
 }
 
 /// The memory that one limit leaves.
@@ -56,6 +61,7 @@ impl Need<'_> {
         let bytes_a_task = match of {
             Held::Alive => STRETCH_BYTES_A_TASK,
             Held::Whole(_) => HISTORY_BYTES_A_TASK + REPLAY_BYTES_A_TASK,
+            Held::Rows => INDEX_BYTES_A_ROW,
         };
         Need { task_count, bytes_a_task, of, replay_count: 1 }
     }
@@ -89,6 +95,9 @@ impl Need<'_> {
                 "--from and --for, or part:N:TRACE",
             ),
             Held::Whole(_) => (format!("{task_count} tasks"), "--until or part:N:TRACE"),
+            Held::Rows => {
+                (format!("its {task_count} rows"), "another tool, into a file with fewer rows")
+            }
         };
         let (replays, threads) = match replay_count {
             0 | 1 => (String::new(), ""),
@@ -96,7 +105,7 @@ impl Need<'_> {
         };
         let cause = match self.of {
             Held::Whole(Some(cause)) => format!("; {cause} needs the whole trace in memory"),
-            Held::Whole(None) | Held::Alive => String::new(),
+            Held::Whole(None) | Held::Alive | Held::Rows => String::new(),
         };
         format!(
             "{tasks}{replays} need more memory than there is: at least {} MiB more, and {limit}; {threads}cut the trace with {cuts}{cause}",

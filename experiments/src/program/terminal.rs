@@ -32,12 +32,19 @@ impl Bar {
         if !std::io::stderr().is_terminal() {
             return Self(None);
         }
-        let template = format!("{{bar:30}} {{pos}}/{{len}} {what}, {{elapsed}}{{left}}: {{msg}}");
+        let template =
+            format!("{{bar:30}} {{pos}}/{{len}} {what}, {{elapsed}}{{left}}{{step}}: {{msg}}");
         let style = ProgressStyle::with_template(&template).expect("a constant but for a noun");
         // The time left is unknown until something is done.
         let style = style.with_key("left", |state: &ProgressState, out: &mut dyn fmt::Write| {
             if state.pos() > 0 {
                 let _ = write!(out, ", about {:#} left", HumanDuration(state.eta()));
+            }
+        });
+        // One replay of a long trace can take an hour.
+        let style = style.with_key("step", |_: &ProgressState, out: &mut dyn fmt::Write| {
+            if let Some(step) = fauxmaster::internal::progress::long_step() {
+                let _ = write!(out, " ({step})");
             }
         });
         let bar = ProgressBar::no_length().with_style(style);

@@ -78,6 +78,12 @@ impl Drop for Display {
     }
 }
 
+/// Says how far the oldest step is, if it takes long. This is for a program that has a progress bar of its own.
+#[must_use]
+pub fn long_step() -> Option<String> {
+    progress::present().filter(|present| present.elapsed > DELAY).as_ref().map(described)
+}
+
 /// Says how far a step is. The numbers come first, because a narrow terminal cuts the end off.
 fn described(Present { what, elapsed, done, total, share }: &Present) -> String {
     let state = match (share, total) {

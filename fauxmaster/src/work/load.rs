@@ -1,7 +1,8 @@
 //! Measures and sets the offered load of a workload.
 
 use anyhow::{Context, ensure};
-use replay::offered_load::{self, LogDemand, OfferedLoad};
+use replay::internal::{LogDemand, PlainDemand};
+use replay::offered_load::{self, OfferedLoad};
 use replay::{Options, Start, Unbalanced, Watch};
 use traces::TraceError;
 use traces::internal::progress::{Step, Total};
@@ -60,7 +61,7 @@ impl Work {
     /// # Errors
     /// As [`Work::replay`].
     pub fn offered_load(&self, options: &Options) -> Result<OfferedLoad, Unbalanced> {
-        match self.load_of_job_log(options) {
+        match self.load_of_job_log(options).or_else(|| self.load_of_plain_tasks(options)) {
             Some(load) => Ok(load),
             None => {
                 let (begin_us, end_us) = self.window_us();
@@ -85,11 +86,22 @@ impl Work {
         if !self.is_job_log() {
             return None;
         }
-        let mut demand = LogDemand::default();
+        let mut demand = LogDemand::new(&self.recording);
         self.each_history(&mut |history| {
             demand.add(history, options.accounting, options.never_ran)
         });
         demand.offered_load(&self.recording)
+    }
+
+    fn load_of_plain_tasks(&self, options: &Options) -> Option<OfferedLoad> {
+        let mut demand =
+            PlainDemand::new(&self.recording, options).filter(|_| self.synthetic.is_none())?;
+        if self.is_streamed() {
+            self.each_piece(&mut |piece| demand.add_piece(&piece));
+        } else {
+            demand.add_whole(&self.recording);
+        }
+        demand.offered_load()
     }
 
     /// Measures the offered load for the reports of these policies. That of a synthetic trace is left

@@ -4,11 +4,15 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 use replay::internal::KnownStretch;
-use replay::{Paused, Stretch, Stretches};
+use replay::{Options, Paused, Stretch, Stretches};
 use scheduler::internal::{HISTORY_HOURS, HOUR_S};
 use traces::TraceError;
 use traces::history::History;
-use traces::internal::{Held, Need, Piece, REPLAY_BYTES_A_TASK, Recording, Stream, Stretcher};
+use traces::internal::progress::{Step, Total};
+use traces::internal::{
+    Held, LargeRequest, Need, Piece, REPLAY_BYTES_A_TASK, Recording, Stream, Stretcher,
+    TableOptions, read_usage,
+};
 
 use super::{PAUSE_EVERY_US, Work};
 
@@ -67,15 +71,39 @@ impl Work {
 
     /// Does the same, and tells where the jobs stand in the whole.
     pub(crate) fn each_placed(&self, visit: &mut dyn FnMut(&History, PlaceOf<'_>)) {
-        let Some(stream) = &self.stream else {
+        if !self.is_streamed() {
             return visit(&self.recording, &|task| task.job.0.into());
-        };
-        let visited = stream.each_piece(&self.recording, &mut |piece| {
+        }
+        self.each_piece(&mut |piece| {
             let Piece { history, folds, .. } = piece.unfolded();
             visit(&history, &|task| folds[history.number(task) as usize].place);
+        });
+    }
+
+    /// Visits the jobs on disk, in folded pieces by the times at which they begin.
+    pub(super) fn each_piece(&self, visit: &mut dyn FnMut(Piece)) {
+        let Some(stream) = &self.stream else { return };
+        let visited = stream.each_piece(&self.recording, &mut |piece| {
+            visit(piece);
             Ok(())
         });
         visited.expect(READABLE);
+    }
+
+    /// Replaces the usage by a table of curves, which stays in memory.
+    pub(crate) fn read_usage(
+        &mut self,
+        paths: &[String],
+        options: &TableOptions,
+    ) -> Result<(), TraceError> {
+        read_usage(paths, &mut self.recording, self.stream.as_deref(), options)
+    }
+
+    /// Lets each stretch have what these policies may read.
+    pub(crate) fn expect_policies(&mut self, policies: &[Options]) {
+        self.has_hooks = policies.iter().any(|options| options.policy.hooks().is_some());
+        self.reads_past_usage =
+            policies.iter().any(|options| options.policy.abilities().reads_services);
     }
 
     /// Applies a change that neither adds nor drops tasks, and that treats equal tasks of a job alike.
@@ -124,6 +152,8 @@ pub(super) struct Streamed<'a> {
     /// The end of what the stretcher has; `None` before its first stretch.
     until_us: Option<u64>,
     failure: Option<String>,
+    /// Counts the simulated time.
+    step: Step,
 }
 
 impl<'a> Streamed<'a> {
@@ -135,26 +165,25 @@ impl<'a> Streamed<'a> {
     ) -> Self {
         let mut stretcher = Stretcher::new(stream, &work.recording, work.scenario.drains);
         if work.reads_past_usage {
-            stretcher.keep_past_usage(PAST_USAGE_US);
+            // A hook may ask for all that a task has used since it started.
+            stretcher.keep_past_usage(if work.has_hooks { u64::MAX } else { PAST_USAGE_US });
         }
-        if work.scenario.is_recorded {
+        if work.scenario.is_recorded || work.has_hooks {
             stretcher.number_tasks().expect(READABLE);
         }
         if let Some(paused) = paused {
             let names: BTreeSet<u64> = paused.groups().iter().map(|&[name, _]| name).collect();
             stretcher.go_to(paused.now_us(), &names).expect(READABLE);
         }
-        Self { work, stream, stretcher, pauses, until_us: None, failure: None }
+        let (begin_us, end_us) = work.window_us();
+        let step = Step::begin("replaying", Total::Known(end_us.saturating_sub(begin_us)));
+        Self { work, stream, stretcher, pauses, until_us: None, failure: None, step }
     }
 }
 
 impl Stretches for Streamed<'_> {
-    fn each_piece(&self, visit: &mut dyn FnMut(&Piece)) {
-        let visited = self.stream.each_piece(&self.work.recording, &mut |piece| {
-            visit(&piece);
-            Ok(())
-        });
-        visited.expect(READABLE);
+    fn large_request(&self) -> Option<LargeRequest> {
+        Some(self.stream.large_request())
     }
 
     fn groups(&self) -> Vec<[u64; 2]> {
@@ -171,6 +200,7 @@ impl Stretches for Streamed<'_> {
             Some(paused) => Some(paused.now_us()).filter(|&now_us| now_us < end_us)?,
             None => begin_us,
         };
+        self.step.set(now_us - begin_us);
         if self.until_us.is_none_or(|until_us| until_us <= now_us) {
             let needed = paused.as_ref().map(|paused| paused.needed(self.stretcher.history()));
             match (self.stretcher.go_on(now_us, needed.into_iter().flatten()), paused) {

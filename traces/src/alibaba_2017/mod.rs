@@ -27,21 +27,24 @@ mod shared_time;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use cell::{Bytes, MilliCpu, Priority, Resources, Unstated, UserId};
+use cell::{Bytes, Job, MilliCpu, Priority, Resources, Unstated, UserId};
 use traces_model::error::{TraceError, one_line};
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::history::{ActEnd, Arrival, History, HistoryOptions};
+use traces_model::history::{ActEnd, Arrival, History};
 use traces_model::place::Place;
 use traces_model::submissions::{Run, Submission, Submissions, job_of_alike};
-use traces_tables::input::{InputFile, InputHash, Reach, files_in, label};
+use traces_tables::input::{InputFile, Reach, files_in, label};
 use traces_tables::table::{Header, Row, Table};
 
 use self::shared_time::{Amounts, SharedTime};
+use crate::format::Reader;
+use crate::memory::Need;
+use crate::stream::Writer;
 
 const MACHINES: &str = "server_event.csv";
 const TASKS: &str = "batch_task.csv";
@@ -115,20 +118,23 @@ impl BatchTask {
     }
 }
 
-/// Reads the machines and the batch tasks.
-pub(crate) fn history(
-    source: &str,
-    folder: &Path,
-    options: HistoryOptions,
-    examiner: &mut Examiner,
-    hash: &mut InputHash,
-) -> Result<History, TraceError> {
-    let [machines, tasks] = find(folder, examiner)?;
+/// A batch task as the job that it becomes.
+struct Planned {
+    /// With the first of its tasks.
+    job: Job,
+    task_count: u32,
+    submission: Submission,
+}
+
+/// Reads the machines and the batch tasks, and gives the reader the stream of a long trace.
+pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
+    let Reader { source, options, examiner, hash, .. } = reader;
+    let [machines, tasks] = find(&source.folder()?, examiner)?;
     let (machines, tasks) = (InputFile::read(&machines)?, InputFile::read(&tasks)?);
     for file in [&machines, &tasks] {
         hash.add(file.name(), file);
     }
-    let mut submissions = Submissions::new(options);
+    let mut submissions = Submissions::new(*options);
     submissions.cell.users.push(USER.to_owned());
     machines::read(&machines, &mut submissions, examiner)?;
     let tasks = read_tasks(&tasks, examiner)?;
@@ -138,10 +144,49 @@ pub(crate) fn history(
     });
     let wanted = tasks.iter().filter_map(|task| Some((task.ran()?, task.wanted())));
     let time = SharedTime::new(capacity, wanted);
+    let (mut planned, mut task_count) = (Vec::new(), 0);
     for task in &tasks {
-        add(task, &time, &mut submissions, examiner)?;
+        let Some(job) = plan(task, &time, &mut submissions, examiner) else { continue };
+        task_count += u64::from(job.task_count);
+        let room = submissions.check_room(task_count);
+        room.map_err(|problem| task.place.field(TASK_COLUMNS[INSTANCES], problem))?;
+        submissions.foresee(job.job.priority, job.submission.run);
+        planned.push(job);
     }
-    submissions.finish(source)
+
+    reader.stream = reader.writer_if(task_count > reader.holding.sizes().whole_task_count);
+    if let Some(writer) = &mut reader.stream {
+        store(planned, &mut submissions, writer)?;
+    } else {
+        Need::of_new(task_count, reader.holding.held()).check(&reader.source.given)?;
+        for Planned { job, task_count, submission } in planned {
+            submissions.add_folded(job, task_count, submission);
+        }
+    }
+    submissions.finish(&reader.source.given)
+}
+
+/// Writes the jobs in pieces. The batch tasks of one of the trace's jobs share an id, so they go into one piece.
+fn store(
+    planned: Vec<Planned>,
+    submissions: &mut Submissions,
+    writer: &mut Writer,
+) -> Result<(), TraceError> {
+    let mut by_id: BTreeMap<u64, Vec<(u64, Planned)>> = BTreeMap::new();
+    for (place, job) in (0..).zip(planned) {
+        by_id.entry(job.submission.number).or_default().push((place, job));
+    }
+    let mut places = Vec::new();
+    for related in by_id.into_values() {
+        for (place, Planned { job, task_count, submission }) in related {
+            submissions.add_folded(job, task_count, submission);
+            places.push(place);
+        }
+        if writer.is_complete(submissions.fold_count()) {
+            writer.add(submissions.take_piece(places.drain(..)))?;
+        }
+    }
+    writer.add(submissions.take_piece(places.into_iter()))
 }
 
 /// Finds the tables in a folder.
@@ -219,24 +264,25 @@ fn amount(row: &Row<'_>, column: usize, of_one: u64) -> Result<Option<u64>, Trac
     Ok(Some(amount))
 }
 
-fn add(
+/// Returns `None` for a batch task that is outside the replayed time.
+fn plan(
     task: &BatchTask,
     time: &SharedTime,
     submissions: &mut Submissions,
     examiner: &mut Examiner,
-) -> Result<(), TraceError> {
+) -> Option<Planned> {
     let name = format!("{}.{}", task.job, task.task);
     let mut note = |kind, problem: &str| {
         examiner.note(kind, &task.place, || format!("{name}: {problem}"));
     };
     if matches!(task.status, Status::Ended(_)) && task.ended_us <= 0 {
         note(FindingKind::BeforeTheBeginning, "it ended before the trace begins");
-        return Ok(());
+        return None;
     }
     // Tasks that began before the trace are there at its beginning.
     let at_us = u64::try_from(task.created_us).unwrap_or_default();
     if !submissions.is_in_time(at_us) {
-        return Ok(());
+        return None;
     }
     if task.cpu.is_none() || task.ram.is_none() {
         note(FindingKind::MissingValue, "it states no limits");
@@ -250,8 +296,6 @@ fn add(
         let problem = "not all instances had room at once: taken to have shared the cell";
         note(FindingKind::ImputedValue, problem);
     }
-    let room = submissions.check_room(task.instance_count.into());
-    room.map_err(|problem| task.place.field(TASK_COLUMNS[INSTANCES], problem))?;
     let limit = Resources {
         cpu: task.cpu.unwrap_or_default(),
         ram: task.ram.unwrap_or_default(),
@@ -259,9 +303,10 @@ fn add(
         ..Resources::default()
     };
     let priority = Priority::new(PRIORITY).expect("a valid priority");
-    submissions.add(
-        job_of_alike(name, UserId(0), priority, task.instance_count, limit),
-        Submission {
+    Some(Planned {
+        job: job_of_alike(name, UserId(0), priority, 1, limit),
+        task_count: task.instance_count,
+        submission: Submission {
             number: task.job.into(),
             at_us,
             arrival: Arrival::FromOutside,
@@ -274,6 +319,5 @@ fn add(
             killed_us: None,
             last_us: ran.map_or(at_us, |ran| ran.end),
         },
-    );
-    Ok(())
+    })
 }

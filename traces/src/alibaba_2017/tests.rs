@@ -1,6 +1,6 @@
 //! Tests of the reader: what each column does, and the real tables.
 
-use traces_model::history::{Act, Outside, What};
+use traces_model::history::{Act, HistoryOptions, Outside, What};
 
 use super::*;
 use crate::testing::{LENIENT, STRICT, history_of, work_us};

@@ -8,36 +8,51 @@ use traces_model::error::TraceError;
 
 use super::files::{Block, Files};
 
-/// The most bytes that wait in memory: over all buckets, or on average for each if that is more. Our choices.
-const WAITING_BYTES_MAX: usize = 1 << 20;
-const WAITING_BYTES_A_BUCKET: usize = 16 << 10;
+/// After so many new bytes, the buckets are written that are idle or have enough for a block. Our choices.
+const PERIOD_BYTES: usize = 1 << 20;
+const BLOCK_BYTES_MIN: usize = 16 << 10;
+
+/// The records of a bucket that are not written yet.
+#[derive(Debug, Default)]
+struct Waiting {
+    bytes: Vec<u8>,
+    /// Whether it got no record in the present period, as happens if the buckets are filled one after the other.
+    is_idle: bool,
+}
 
 #[derive(Debug)]
 pub(crate) struct Buckets<T> {
     files: Files,
     blocks: BTreeMap<u64, Vec<Block>>,
-    waiting: BTreeMap<u64, Vec<u8>>,
-    waiting_bytes: usize,
+    waiting: BTreeMap<u64, Waiting>,
+    /// The bytes that were added in the present period.
+    new_bytes: usize,
     of: std::marker::PhantomData<T>,
 }
 
 impl<T: Serialize + DeserializeOwned> Buckets<T> {
     pub(crate) fn new() -> Self {
         let (files, blocks, waiting, of) = Default::default();
-        Self { files, blocks, waiting, waiting_bytes: 0, of }
+        Self { files, blocks, waiting, new_bytes: 0, of }
     }
 
     pub(crate) fn add(&mut self, bucket: u64, record: &T) -> Result<(), TraceError> {
-        let bytes = self.waiting.entry(bucket).or_default();
+        let Waiting { bytes, is_idle } = self.waiting.entry(bucket).or_default();
         let length = bytes.len();
         *bytes =
             postcard::to_extend(record, std::mem::take(bytes)).expect("a record can be encoded");
-        self.waiting_bytes += bytes.len() - length;
-        if self.waiting_bytes > WAITING_BYTES_MAX.max(self.waiting.len() * WAITING_BYTES_A_BUCKET) {
-            for (bucket, bytes) in std::mem::take(&mut self.waiting) {
-                self.blocks.entry(bucket).or_default().push(self.files.add_block(&bytes)?);
-            }
-            self.waiting_bytes = 0;
+        *is_idle = false;
+        self.new_bytes += bytes.len() - length;
+        if self.new_bytes > PERIOD_BYTES { self.end_period() } else { Ok(()) }
+    }
+
+    fn end_period(&mut self) -> Result<(), TraceError> {
+        self.new_bytes = 0;
+        let is_due = |_: &u64, waiting: &mut Waiting| {
+            std::mem::replace(&mut waiting.is_idle, true) || waiting.bytes.len() >= BLOCK_BYTES_MIN
+        };
+        for (bucket, Waiting { bytes, .. }) in self.waiting.extract_if(.., is_due) {
+            self.blocks.entry(bucket).or_default().push(self.files.add_block(&bytes)?);
         }
         Ok(())
     }
@@ -78,7 +93,7 @@ impl<T: Serialize + DeserializeOwned> Buckets<T> {
         for block in self.blocks.get(&bucket).into_iter().flatten() {
             decode(&self.files.read_block(block)?)?;
         }
-        decode(self.waiting.get(&bucket).map_or(&[], Vec::as_slice))
+        decode(self.waiting.get(&bucket).map_or(&[], |waiting| &waiting.bytes))
     }
 }
 
@@ -93,5 +108,14 @@ mod tests {
         assert!(!buckets.blocks.is_empty() && !buckets.waiting.is_empty());
         assert_eq!(buckets.numbers(), [0, 7, 14]);
         assert!(buckets.all_of(7).unwrap().into_iter().eq((1..600_000).step_by(3)));
+    }
+
+    #[test]
+    fn small_buckets_that_are_filled_in_turn_leave_the_memory() {
+        let mut buckets = Buckets::new();
+        (0..6000_u64).for_each(|bucket| buckets.add(bucket, &vec![7_u8; 1000]).unwrap());
+        let waiting = buckets.waiting.values().map(|waiting| waiting.bytes.len());
+        assert!(waiting.sum::<usize>() <= 2 * PERIOD_BYTES);
+        assert_eq!(buckets.all_of(0).unwrap(), [vec![7; 1000]]);
     }
 }

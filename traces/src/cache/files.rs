@@ -20,6 +20,13 @@ pub(crate) struct Block(Range<u64>);
 
 /// Returns the error about a temporary file.
 fn on_disk(error: &io::Error) -> TraceError {
+    if error.kind() == io::ErrorKind::OutOfMemory {
+        let problem = "the memory has run out while a long trace was read from here; cut the trace with --from and --for, or part:N:TRACE";
+        return TraceError::Unreadable {
+            file: label(&std::env::temp_dir()),
+            problem: problem.to_owned(),
+        };
+    }
     let problem = format!(
         "cannot keep a long trace in temporary files: {error}; make room there, or name another folder in TMPDIR"
     );

@@ -137,9 +137,9 @@ pub(super) const SWF: Format = Format {
 };
 
 pub(super) const ALIBABA_2017: Format = Format {
-    history: Some(|Reader { source, options, examiner, hash, parents, .. }| {
-        *parents = Parents::None;
-        alibaba_2017::history(&source.given, &source.folder()?, *options, examiner, hash)
+    history: Some(|reader| {
+        reader.parents = Parents::None;
+        alibaba_2017::history(reader)
     }),
     recognises: |it| it.has_entry("server_event"),
     ..Format::new(

@@ -41,8 +41,21 @@ fn adjust(vm: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let (machines, path) = reader.source.machines_and_jobs()?;
     let mut jobs = Jobs::read(reader, &path, &PRESET)?;
+    let order = |vm: &JobRow| (vm.submit, vm.otherwise == Run::Never);
+    let is_event = |vm: &JobRow| matches!(vm.otherwise, Run::Endless | Run::Never);
+    if jobs.rows.iter().any(|vm| is_event(&vm))
+        || !jobs.rows.iter().is_sorted_by_key(|vm| order(&vm))
+    {
+        jobs.rows.hold().sort_by_cached_key(order);
+        join_deletions(reader, &mut jobs);
+    }
+    let machines = jobs::machines_of(reader, machines.as_deref(), &jobs, &PRESET)?;
+    jobs::build(reader, machines, jobs)
+}
+
+/// Ends each VM at its deletion, and drops the rows of the deletions. The rows are sorted by time.
+fn join_deletions(reader: &mut Reader<'_>, jobs: &mut Jobs) {
     let mut rows = std::mem::take(jobs.rows.hold());
-    rows.sort_by_cached_key(|vm| (vm.submit, vm.otherwise == Run::Never));
     // Never iterated.
     let mut alive: HashMap<String, usize> = HashMap::new();
     for position in 0..rows.len() {
@@ -62,6 +75,4 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     }
     rows.retain(|vm| vm.otherwise != Run::Never);
     *jobs.rows.hold() = rows;
-    let machines = jobs::machines_of(reader, machines.as_deref(), &jobs, &PRESET)?;
-    jobs::build(reader, machines, jobs)
 }

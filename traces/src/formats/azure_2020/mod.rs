@@ -55,6 +55,7 @@ fn recognises(probe: &Probe) -> bool {
 
 fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     let source = reader.source;
+    reader.reads_machine_types = true;
     let machines = of_cluster(reader)?.unwrap_or_default();
     let host = Host::of(&machines).map_err(|problem| source.error(problem))?;
 

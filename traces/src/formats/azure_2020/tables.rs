@@ -30,7 +30,11 @@ impl Tables {
         let path = source.path("PATH")?;
         if path.is_dir() {
             let mut read = |table: &str| {
-                let missing = || source.error(format!("the folder has no {table}.csv"));
+                let missing = || {
+                    source.error(format!(
+                        "the folder has no {table}.csv; to read a database, name its file"
+                    ))
+                };
                 reader.read(&find_table(&path, &table.to_lowercase())?.ok_or_else(missing)?)
             };
             return Ok(Self::Exported { vms: read("vm")?, vm_types: read("vmType")? });
