@@ -30,14 +30,37 @@ fn take_as_warnings(
     taken.iter().map(warning).collect()
 }
 
+/// Takes the doubts out of a report, and returns them as warnings.
+fn take_doubts_of(report: &mut ExtendedDoctor) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for finding in std::mem::take(&mut report.doctor.findings) {
+        match report.note(&finding).filter(|note| note.is_doubt()) {
+            Some(note) => warnings
+                .push(Warning::ReadingDoubt { file: finding.example.file, note: note.clone() }),
+            None => report.doctor.findings.push(finding),
+        }
+    }
+    warnings
+}
+
+/// Takes the notes that are doubts out of a history's report, and returns them as warnings.
+#[must_use]
+pub fn take_doubts(history: &mut History) -> Vec<Warning> {
+    let mut report = history.extended_doctor();
+    let warnings = take_doubts_of(&mut report);
+    history.set_doctor(report);
+    warnings
+}
+
 impl Remarks {
     pub(crate) fn of(examiner: Examiner) -> Self {
         let mut notes = examiner.finish();
         // The rows of such a table are not rows of the trace.
         notes.doctor.files.clear();
-        let warnings = take_as_warnings(&mut notes, |finding, _| {
+        let mut warnings = take_as_warnings(&mut notes, |finding, _| {
             finding.is_count() && Counted::of(finding.note) != Some(Counted::ExcludedRows)
         });
+        warnings.extend(take_doubts_of(&mut notes));
         Self { notes, warnings }
     }
 

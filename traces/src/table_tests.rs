@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
+use traces_tables::mapped::pasteable;
 use traces_tables::rows::FIELD_BYTES_MAX;
 
 use crate::internal::{SeriesOptions, read_carbon, read_spot_supply, read_usage};
@@ -158,7 +159,7 @@ impl Sample {
                 (format!("{rows:?}"), Some(remarks))
             }
             "usage." => {
-                read_usage(&path, &mut history, &options.table)?;
+                read_usage(&[path], &mut history, None, &options.table)?;
                 (format!("{:?}", history.usage.as_ref().unwrap().curve(history.lives[0].key)), None)
             }
             _ => (history.log.origin_us.to_string(), None),
@@ -199,7 +200,8 @@ impl Sample {
                 assert!(!columns.is_empty(), "{text}: no advice in {}", outcome.said);
                 return self.assert_same(&outcome, "");
             };
-            let choice = advice.split([' ', ',', '\n']).next().unwrap().to_owned();
+            let choice =
+                advice.split([' ', '\n']).next().unwrap().trim_end_matches([',', ';']).to_owned();
             assert!(
                 !columns.contains(&choice),
                 "{text}: the advice does not help: {}",
@@ -431,6 +433,114 @@ fn doubtful_tables_are_read_rightly_or_doubted_aloud() {
         let said = sample.read(rows.replace('|', "\n"), &choices, false).said;
         assert!(said.contains(words), "{rows}: {said}");
     }
+}
+
+#[test]
+fn of_two_columns_that_fit_a_field_the_likelier_is_read_and_the_other_is_named() {
+    let [jobs, machines, ..] = &SAMPLES;
+    let with_cores =
+        |header: &str, values: &str| format!("submit,duration,{header}\n0,60,{values}");
+    let two_cores = jobs.read(with_cores("cpu", "2"), &[], false).content;
+
+    let workflow = jobs.read(with_cores("%cpu,cpus", "97.0,2"), &[], false);
+    assert_eq!(workflow.content, two_cores);
+    assert!(
+        workflow.said.contains(r#"from the column "cpus", but "%cpu" also fits"#),
+        "{}",
+        workflow.said
+    );
+
+    let inventory = machines.read("Host,# CPU,Cores per CPU,# Cores\nesx,2,8,16", &[], false).said;
+    assert!(
+        inventory.contains("with 16 cores") && inventory.contains("--columns machine.cpu=CPU"),
+        "{inventory}"
+    );
+
+    let equal =
+        jobs.read(with_cores("cpu,cpu_milli,user,owner", "2,2000,ann,ann"), &[], false).said;
+    assert!(!equal.contains("also fits"), "{equal}");
+
+    let twins = jobs.read(with_cores("cpu,cpu %", "2,97"), &[], false).said;
+    assert!(twins.contains("--columns cpu='cpu %'"), "{twins}");
+}
+
+#[test]
+fn a_unit_in_a_header_is_read_or_doubted() {
+    let jobs = &SAMPLES[0];
+    let read = |column: &str, value: &str, choices: &[String]| {
+        jobs.read(format!("submit,duration,{column}\n0,60,{value}"), choices, false)
+    };
+    for (column, value) in [("CPU (millicores)", "500"), ("CPU (%)", "50"), ("cpu", "50%")] {
+        assert_eq!(read(column, value, &[]).content, read("cpu", "0.5", &[]).content, "{column}");
+    }
+    assert!(
+        read("CPU (millicores)", "many", &[]).content.is_some(),
+        "release 0.5 did not read that column"
+    );
+
+    assert_eq!(read("gpu_pct", "85", &[]).content, read("remark", "85", &[]).content);
+    assert!(read("CPU (MHz)", "900", &[]).said.contains(r#"is not read, because its unit "MHz""#));
+
+    for (column, is_doubted) in [("CPU (shares)", true), ("cpu_mhz", true), ("CPU (total)", false)]
+    {
+        let said = read(column, "2", &[format!("cpu={}", pasteable(column))]).said;
+        assert_eq!(said.contains("is not understood"), is_doubted, "{said}");
+    }
+}
+
+#[test]
+fn one_error_advises_all_missing_columns_and_units() {
+    for sample in SAMPLES.iter().filter(|sample| ["", "usage."].contains(&sample.prefix)) {
+        let [_, first, second] = sample.lines();
+        let text = format!("{}\n{first}\n{second}", sample.unusual_header);
+        let said = sample.read(&text, &[], false).said;
+        let (_, advice) = said.split_once("add --columns ").unwrap();
+        let advice = advice.split([' ', ';']).next().unwrap();
+        sample.assert_same(&sample.read(&text, &[advice.to_owned()], false), "");
+    }
+    let said = SAMPLES[0].read("submit,duration,mem,disk\n0,60,2048,20", &[], false).said;
+    assert!(said.contains("add --columns ram=mem:MiB,disk=disk:GiB "), "{said}");
+}
+
+#[test]
+fn columns_may_be_separated_by_blanks() {
+    let jobs = &SAMPLES[0];
+    let plain = jobs.read("id,submit,duration\na,0,60\nb,5,60", &[], false).content;
+    for text in [
+        "id  submit duration\n a  0  60\nb 5\t60",
+        "-- History --  of today\nid submit duration\na 0 60\nb 5 60",
+    ] {
+        assert_eq!(jobs.read(text, &[], false).content, plain, "{text}");
+    }
+    assert!(SAMPLES[1].read("CPU cores\n8 vCPUs\n4 vCPUs", &[], false).said.contains("12 cores"));
+    assert!(jobs.read("a,0,60\nb,5,60", &[], false).said.contains("the header may be missing"));
+}
+
+#[test]
+fn a_price_list_may_have_the_model_next_to_the_number_of_gpus() {
+    let rows = "API Name,Instance Memory,vCPUs,GPUs,price\nG4,28 GiB,4,1X T4,1\nS6,55 GiB,6,1/6X A10,1\nL9,90 GiB,9,8x A100 (NVlink),9";
+    let said = CATALOGUE.read(rows, &[], false).said;
+    assert!(
+        said.contains("2 types")
+            && said.contains("1 to 8 GPUs")
+            && said.contains("1 rows with a fraction"),
+        "{said}"
+    );
+    assert!(CATALOGUE.read("type,cpu\na,2x Xeon", &[], false).said.contains("is not a number"));
+}
+
+#[test]
+fn a_host_range_that_is_too_large_is_refused() {
+    let read = |name: &str| SAMPLES[1].read(format!("name,cpu\n\"{name}\",8"), &[], false).said;
+    for name in [
+        "n[1-2000000]",
+        "r[1-2000]n[1-2000]",
+        "a[1-600000],b[1-600000]",
+        "n[1-99999999999999999999]",
+    ] {
+        assert!(read(name).ends_with("names more than 1000000 machines"), "{}", read(name));
+    }
+    assert!(read("n[old]").contains("1 machine with"));
 }
 
 #[test]

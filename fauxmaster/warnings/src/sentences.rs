@@ -234,7 +234,9 @@ impl Warning {
                  {--start=empty} moves them"
             }
             Self::TableFinding { .. } => "{description}",
-            Self::TableDoubt { note, .. } => return ["{file}: ", &note.sentence()].concat().into(),
+            Self::TableDoubt { note, .. } | Self::ReadingDoubt { note, .. } => {
+                return ["{file}: ", &note.sentence()].concat().into();
+            }
             Self::CarbonUnitAssumed { likely_unit: None, .. } => {
                 "{file}: `{column}` is read as grams per kWh, because its unit is none of {known_units}"
             }

@@ -366,6 +366,14 @@ pub enum Warning {
         #[serde(with = "crate::note::with_code")]
         note: Note,
     },
+    /// A column, a unit or a clock may have been guessed wrongly. This is a note that [is a doubt](Note::is_doubt).
+    ReadingDoubt {
+        /// The file.
+        file: String,
+        /// The doubt.
+        #[serde(with = "crate::note::with_code")]
+        note: Note,
+    },
     /// A carbon intensity has no unit, and may not be in grams per kWh.
     CarbonUnitAssumed {
         /// The file.
@@ -467,7 +475,7 @@ impl Warning {
         let Ok(Value::Object(mut fields)) = serde_json::to_value(self) else {
             unreachable!("an enum with an internal tag is an object")
         };
-        if let Self::TableDoubt { note, .. } = self {
+        if let Self::TableDoubt { note, .. } | Self::ReadingDoubt { note, .. } = self {
             fields.extend(note.values());
         }
         fields

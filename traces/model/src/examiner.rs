@@ -60,6 +60,23 @@ impl Examiner {
         self.doctor.findings.sort_by_key(|finding| finding.kind);
     }
 
+    /// Takes over the findings about one of several files that form a table. Counts add up, and a note is said once.
+    pub fn merge(&mut self, other: Self) {
+        self.doctor.files.extend(other.doctor.files);
+        for finding in other.doctor.findings.into_iter().filter(Finding::is_count) {
+            let findings = &mut self.doctor.findings;
+            let is_same = |own: &&mut Finding| own.kind == finding.kind && own.note == finding.note;
+            match findings.iter_mut().find(is_same) {
+                Some(own) => own.count += finding.count,
+                None => findings
+                    .insert(findings.partition_point(|own| own.kind <= finding.kind), finding),
+            }
+        }
+        for told in other.notes.told {
+            self.tell_once(&told.example.file, told.note);
+        }
+    }
+
     /// Says how a file is read.
     pub fn tell(&mut self, file: &str, note: Note) {
         self.add_note(file.to_owned(), note, None);

@@ -80,6 +80,7 @@ pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>
         let listed = catalogue.types.iter().map(|listed| &listed.machine);
         let needs_attributes = source.reading.slurm_conf.is_some()
             || reader.has_gpu_types
+            || reader.reads_machine_types
             || machines.iter().chain(listed).any(has_partition_or_feature);
         let form =
             if needs_attributes { MachineForm::Complete } else { source.reading.machine_form };

@@ -34,6 +34,25 @@ pub enum Note {
     UnreadColumns { columns: Vec<String> },
     /// An unread column looks like a field that the table lacks. `choice` is what follows `FIELD=` in `--columns`.
     LikelyColumn { column: String, field: String, choice: String, other_columns: Vec<String> },
+    /// Two columns fit one field, and differ. `pasteable` is about the other column.
+    RivalColumn {
+        column: String,
+        other_column: String,
+        field: String,
+        pasteable: String,
+        is_amount: bool,
+    },
+    /// The unit in a header is not understood.
+    UnknownUnit {
+        column: String,
+        unit: String,
+        assumed_unit: String,
+        field: String,
+        pasteable: String,
+        units: String,
+    },
+    /// A column has the name of a field, but is not read because its unit is not understood.
+    UnreadUnit { column: String, unit: String, field: String, pasteable: String, units: String },
     /// An unread column tells rows apart. `choice` is the part of `--columns` that keeps those of one value.
     SeveralValues { column: String, values: Vec<String>, has_more_values: bool, choice: String },
     /// The row below the header holds the units.
@@ -88,6 +107,25 @@ pub enum Note {
     JoinedPartitions,
     /// The memory that such a log requests is not read.
     UnreadMemory,
+
+    // Usage.
+    /// The mean usage as shares of the requests, and the share of the running time that has samples.
+    UsageTotals { cpu_share: Option<f64>, memory_share: Option<f64>, covered_share: f64 },
+    /// No file has samples of a resource.
+    UnmeasuredResource { resource: String },
+    /// Nothing says of what a percentage is.
+    PercentOfCore { column: String, pasteable: String },
+    /// The mean usage is far from the requests.
+    ImplausibleUsage { resource: String, share: f64 },
+    /// A task uses more than any machine has.
+    UsageAboveMachines { subject: String, resource: String, factor: f64 },
+    /// The samples cover little of the running time.
+    UsageMissesJobs {
+        resource: String,
+        covered_share: f64,
+        usage_period: String,
+        job_period: String,
+    },
 
     // Machines.
     /// The number of machines and the sums of their resources, without those for rent.
@@ -211,6 +249,21 @@ impl Note {
     #[must_use]
     pub fn code(&self) -> String {
         self.code_and_values().0
+    }
+
+    /// Whether the note says that amounts may be read wrongly. A replay makes a warning of such a note.
+    #[must_use]
+    pub const fn is_doubt(&self) -> bool {
+        matches!(
+            self,
+            Self::RivalColumn { is_amount: true, .. }
+                | Self::UnknownUnit { .. }
+                | Self::UnreadUnit { .. }
+                | Self::PercentOfCore { .. }
+                | Self::ImplausibleUsage { .. }
+                | Self::UsageAboveMachines { .. }
+                | Self::UsageMissesJobs { .. }
+        )
     }
 
     /// Returns the fields by their names.

@@ -20,6 +20,18 @@ impl Note {
                 "the unread column {column:?} looks like `{field}`: to read it, add {--columns=<field>=<choice>}",
                 only_if(!other_columns.is_empty(), " (or take {other_columns:?})"),
             ],
+            Self::RivalColumn { .. } => &[
+                "`{field}` is read from the column {column:?}, but {other_column:?} also fits and has other values; to \
+                 read that column instead, add {--columns=<field>=<pasteable>}",
+            ],
+            Self::UnknownUnit { .. } => &[
+                "the unit {unit:?} of the column {column:?} is not understood, so its numbers are read in the unit \
+                 `{assumed_unit}`; state the unit with {--columns=<field>=<pasteable>:UNIT}, as one of {units}",
+            ],
+            Self::UnreadUnit { .. } => &[
+                "the column {column:?} is not read, because its unit {unit:?} is not understood; to read it, state the \
+                 unit with {--columns=<field>=<pasteable>:UNIT}, as one of {units}",
+            ],
             Self::SeveralValues { has_more_values, .. } => &[
                 "the column {column:?} has the values {values:?}",
                 only_if(*has_more_values, " and more"),
@@ -86,6 +98,39 @@ impl Note {
             ],
             Self::UnreadMemory => &[
                 "requested memory does not constrain placement; it does with {--columns=ram=10} and {--cluster}",
+            ],
+
+            Self::UsageTotals { cpu_share, memory_share, .. } => &[
+                match (cpu_share, memory_share) {
+                    (Some(_), Some(_)) => {
+                        "tasks use {cpu_share:%} % of their requested CPU and {memory_share:%} % of their requested memory, and "
+                    }
+                    (Some(_), None) => "tasks use {cpu_share:%} % of their requested CPU, and ",
+                    (None, Some(_)) => {
+                        "tasks use {memory_share:%} % of their requested memory, and "
+                    }
+                    (None, None) => "",
+                },
+                "samples cover {covered_share:%} % of the running time",
+            ],
+            Self::UnmeasuredResource { .. } => &[
+                "there are no samples of {resource}, so each task uses the {resource} that it requests",
+            ],
+            Self::PercentOfCore { .. } => {
+                &["{column:?} is read as a percentage of one core; confirm that with \
+                 {--columns=usage.cpu=<pasteable>:percent}, or write `percent-of-request` as the unit"]
+            }
+            Self::ImplausibleUsage { .. } => &[
+                "on average, tasks use {share:%} % of their requested {resource}, which is implausible; check the column \
+                 and its unit",
+            ],
+            Self::UsageAboveMachines { .. } => &[
+                "a task of {subject:?} uses up to {factor:.2} times the {resource} of the largest machine; check that \
+                 the values are in the right unit, and are those of one task",
+            ],
+            Self::UsageMissesJobs { .. } => &[
+                "the usage of {resource} covers only {covered_share:%} % of the running time: its samples are from {usage_period}, and \
+                 the jobs run from {job_period}; check the ids, the time zone and the unit of the times",
             ],
 
             Self::MachineTotals { cores, gib, gpu_types, for_rent_count, .. } => &[

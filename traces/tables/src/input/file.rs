@@ -148,7 +148,7 @@ impl InputFile {
                 return Err(self.is(&error.to_string()));
             }
             if error.kind() == io::ErrorKind::OutOfMemory {
-                return Err(self.is("too long for the memory that is left"));
+                return Err(self.is(super::TOO_LONG));
             }
         }
         let broken_off = broken_off.map(|error| one_line(&error.to_string()));

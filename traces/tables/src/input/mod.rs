@@ -23,6 +23,9 @@ pub use listing::{Reach, documents, files_in, find_table, listed};
 pub use packing::unpacked;
 pub use scope::path;
 
+/// What a file is whose text does not fit the memory.
+const TOO_LONG: &str = "too long for the memory that is left, which has to hold all of it once: cut it into a file with fewer rows";
+
 /// Returns a path as messages name it.
 pub fn label(path: &Path) -> String {
     one_line(&path.to_string_lossy())
@@ -30,7 +33,12 @@ pub fn label(path: &Path) -> String {
 
 /// Returns the error for a file or folder that cannot be read.
 pub fn unreadable(path: &Path, error: &std::io::Error) -> TraceError {
-    TraceError::Unreadable { file: label(path), problem: format!("cannot read: {error}") }
+    let problem = if error.kind() == std::io::ErrorKind::OutOfMemory {
+        format!("this is {TOO_LONG}")
+    } else {
+        format!("cannot read: {error}")
+    };
+    TraceError::Unreadable { file: label(path), problem }
 }
 
 #[cfg(test)]

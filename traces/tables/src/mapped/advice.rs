@@ -9,8 +9,9 @@ use traces_model::place::Place;
 use warnings::Note;
 
 use super::Table;
+use super::mapping::unknown_unit_in;
 use super::schema::words;
-use super::units::Kind;
+use super::units::{Kind, PERCENT_OF_REQUEST};
 use crate::rows::{KNOWN_NAME_BYTES_MAX, plain};
 
 /// Most values that a message lists, and most that are collected of one column.
@@ -20,10 +21,17 @@ const COLLECTED_MAX: usize = 1000;
 /// Words by which a column such as `cpu_time` or `mem_used` is about a resource, but is not its amount.
 const NO_AMOUNT: &str = "time hours seconds type model name id ids list freq frequency speed ghz mhz per percent pct ratio \
     efficiency eff util utilization utilisation free load";
+/// Those of these words by which a measured amount is a share of something.
+const SHARES: &str = "percent pct perc ratio util utilization utilisation";
 const MEASURED: &str = "used usage avg mean max peak";
 
 /// Words that make a column the likelier of two.
 const PREFERRED: &str = "req requested request alloc allocated num number count demand instance";
+
+/// Words that make a column the less likely of two to hold what a task uses.
+const PROVIDED: &str =
+    "req requested request requests limit limits alloc allocated provisioned capacity quota";
+const EXTREMES: &str = "min max peak";
 
 /// Words of a column that is the natural one to choose rows by.
 const PLACES: &str = "region zone location country";
@@ -36,6 +44,24 @@ fn has_any(words: &[String], list: &str) -> bool {
 pub fn pasteable(text: &str) -> String {
     let parts = text.split(|letter: char| !letter.is_alphanumeric() && !"_-.".contains(letter));
     parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("_")
+}
+
+/// Returns the name by which `--columns` finds a column. It is [`pasteable`], unless only signs tell two columns apart.
+pub(super) fn choice_of(names: &[String], column: usize) -> String {
+    let name = &names[column];
+    let short = pasteable(name);
+    let has_twin = names.iter().filter(|other| plain(other) == plain(name)).nth(1).is_some();
+    if !has_twin || short == *name { short } else { format!("'{}'", name.replace('\'', r"'\''")) }
+}
+
+/// Whether the name of a measured amount says that it is a share of something.
+pub fn names_share(column: &str) -> bool {
+    column.contains('%') || has_any(&words(column), SHARES)
+}
+
+/// Whether the name of an amount says that it is what a task may use, and not what it uses.
+pub fn names_provision(column: &str) -> bool {
+    has_any(&words(column), PROVIDED)
 }
 
 /// Quotes values for a message.
@@ -65,7 +91,7 @@ struct Survey {
 
 impl Table<'_> {
     /// Returns the unread columns that look like a field, the likeliest first.
-    fn likely_columns(&self, field: usize) -> Vec<&String> {
+    pub(super) fn likely_columns(&self, field: usize) -> Vec<&String> {
         let schema = self.opening.schema;
         let field = &schema.fields[field];
         let is_amount = matches!(field.kind, Kind::Devices | Kind::Bytes | Kind::Count);
@@ -78,6 +104,9 @@ impl Table<'_> {
             // The amounts in a row of machines are per node anyway.
             if schema.is_inventory && has_any(&words, "node machine host server") {
                 words.retain(|word| word != "per");
+            }
+            if schema.has_measured_amounts {
+                words.retain(|word| !has_any(std::slice::from_ref(word), SHARES));
             }
             words.extend([plain(name), format!("={}", plain(name))]);
             // `GPU memory` is neither the number of GPUs nor the machine's memory.
@@ -99,37 +128,57 @@ impl Table<'_> {
             .filter(looks_like_it)
             .map(|column| &self.records.rows.names()[column]);
         let mut names: Vec<&String> = names.collect();
-        names.sort_by_cached_key(|name| !has_any(&words(name), PREFERRED));
+        if schema.has_measured_amounts && is_amount {
+            names.sort_by_cached_key(|name| {
+                let words = words(name);
+                (has_any(&words, PROVIDED), has_any(&words, EXTREMES))
+            });
+        } else {
+            names.sort_by_cached_key(|name| !has_any(&words(name), PREFERRED));
+        }
         names
     }
 
-    fn advice_for(&self, field: usize) -> Option<Note> {
+    /// Returns the unit that the name of a likely column suggests, although the name would not be read as having it.
+    pub(super) fn suggested_unit(&self, field: usize, column: &str) -> Option<&'static str> {
+        let schema = self.opening.schema;
+        let is_amount = matches!(schema.fields[field].kind, Kind::Devices | Kind::Bytes);
+        if ["hour", "hours"].contains(&&*plain(column)) {
+            return Some("h");
+        }
+        (schema.has_measured_amounts && is_amount && names_share(column))
+            .then_some(PERCENT_OF_REQUEST.0)
+    }
+
+    pub(super) fn advice_for(&self, field: usize) -> Option<Note> {
         let columns = self.likely_columns(field);
         let (column, others) = columns.split_first()?;
-        let unit = if ["hour", "hours"].contains(&&*plain(column)) { ":h" } else { "" };
+        let unit = self.suggested_unit(field, column).map(|unit| format!(":{unit}"));
         Some(Note::LikelyColumn {
             column: (*column).clone(),
             field: self.mapping.option_name(field),
-            choice: pasteable(column) + unit,
+            choice: pasteable(column) + &unit.unwrap_or_default(),
             other_columns: others.iter().copied().take(3).cloned().collect(),
         })
     }
 
-    /// Returns the error for a missing field.
-    pub fn lacks(&self, field: usize) -> TraceError {
-        let schema = self.opening.schema;
-        let general =
-            || format!("name it with --columns {}=COLUMN", self.mapping.option_name(field));
-        let mut advice =
-            format!("; {}", self.advice_for(field).map_or_else(general, |note| note.to_string()));
-        if let Some(sheet) = &self.sheet {
-            advice = format!(
-                " in the sheet {}{advice}, or choose a sheet with --columns {}sheet=NAME",
-                quoted(sheet),
-                schema.prefix
-            );
-        }
-        self.records.lacks(schema.fields[field].name, &advice)
+    /// Returns a note if a column has the name of a field, but is unread because of its unit, as `CPU (MHz)` is.
+    fn doubt_about_unread_unit(&self, field: usize) -> Option<Note> {
+        let own = &self.opening.schema.fields[field];
+        let names = self.records.rows.names();
+        let has_name = |&column: &usize| {
+            own.matches_before_brackets(&names[column]).is_some()
+                && own.matches(&names[column]).is_none()
+                && self.mapping.may_hold_numbers(column)
+        };
+        let column = self.records.unread().find(has_name)?;
+        Some(Note::UnreadUnit {
+            column: names[column].clone(),
+            unit: unknown_unit_in(&names[column])?.to_owned(),
+            field: self.mapping.option_name(field),
+            pasteable: choice_of(names, column),
+            units: self.mapping.unit_names(own.kind),
+        })
     }
 
     /// Names the unread columns that look like a field which the table lacks and which `is_missed`.
@@ -140,7 +189,9 @@ impl Table<'_> {
     ) {
         let fields = 0..self.opening.schema.fields.len();
         for field in fields.filter(|&field| self.mapping.is_open(field) && is_missed(field)) {
-            if let Some(advice) = self.advice_for(field) {
+            for advice in
+                self.advice_for(field).into_iter().chain(self.doubt_about_unread_unit(field))
+            {
                 examiner.tell_once(&self.records.file.label, advice);
             }
         }

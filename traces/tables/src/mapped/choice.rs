@@ -1,5 +1,6 @@
 //! The parts of `--columns`, and which table each part is about.
 
+use cell::Band;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 
@@ -37,6 +38,23 @@ impl<'a> Choice<'a> {
     /// Whether it maps a field, and does not choose a sheet or rows.
     pub(super) fn is_of_a_field(&self) -> bool {
         !self.field.ends_with(SHEET) && !self.field.ends_with(WHERE)
+    }
+
+    /// Whether it gives all rows one value, unless the table has a column of that name.
+    pub(super) fn may_be_constant(&self) -> bool {
+        let mut words = ["true", "false"].into_iter().chain(Band::ALL.map(Band::name));
+        self.column.starts_with(|letter: char| letter.is_ascii_digit())
+            || words.any(|word| word == self.column)
+    }
+
+    /// Whether it needs no column, or one that is among these.
+    pub fn applies_to(&self, columns: &[String]) -> bool {
+        let is_named =
+            |column: &String| column == self.column || plain(column) == plain(self.column);
+        self.field.ends_with(SHEET)
+            || self.column == "-"
+            || self.may_be_constant()
+            || columns.iter().any(is_named)
     }
 
     /// Parses the parts of `--columns`, whose fields have to be among the `known` ones.

@@ -1,5 +1,7 @@
-//! Which column of a table holds which field, and in which unit. `find` decides that, and `values` reads numbers by it.
+//! Which column of a table holds which field, and in which unit. `find` decides that, `values` reads numbers by it, and
+//! `doubts` reports where it may be wrong.
 
+mod doubts;
 mod find;
 mod values;
 
@@ -8,6 +10,8 @@ use std::cell::OnceCell;
 
 use traces_model::error::TraceError;
 
+pub(super) use self::doubts::{Doubts, unknown_unit_in};
+pub use self::values::{MissingUnit, whole_amount};
 use super::schema::{Field, KnownLayout};
 use super::units::{self, DateOrder, Kind, Unit};
 use crate::records::Records;
@@ -29,6 +33,19 @@ struct Mapped {
     currency: OnceCell<&'static str>,
 }
 
+impl Mapped {
+    fn is_share_of_request(&self) -> bool {
+        self.unit.is_some_and(|unit| units::SHARES_OF_REQUEST.contains(&unit))
+    }
+}
+
+/// A column whose name fits a field, although the field is read from another column.
+#[derive(Clone, Copy)]
+struct Rival {
+    field: usize,
+    column: usize,
+}
+
 /// The columns of a list of fields.
 pub struct Mapping {
     prefix: &'static str,
@@ -38,6 +55,8 @@ pub struct Mapping {
     ignored: Vec<usize>,
     /// Fields that keep their column only if all its values can be read.
     tentative: Vec<usize>,
+    rivals: Vec<Rival>,
+    has_measured_amounts: bool,
     /// The known layout that the table has, if any.
     pub layout: Option<&'static KnownLayout>,
     /// How dates such as 01/02/2024 are read, if that is settled.
@@ -112,6 +131,20 @@ impl Mapping {
     /// Whether a field has a column, and nothing states its unit.
     pub fn lacks_unit(&self, field: usize) -> bool {
         self.mapped[field].as_ref().is_some_and(|it| it.from.is_ok() && it.unit.is_none())
+    }
+
+    /// Whether a field's amounts are millionths of a task's request.
+    pub fn is_share_of_request(&self, field: usize) -> bool {
+        self.mapped[field].as_ref().is_some_and(Mapped::is_share_of_request)
+    }
+
+    /// Whether only the table says that a field is a percentage, which leaves open of what.
+    pub fn is_unexplained_percentage(&self, records: &Records<'_>, field: usize) -> bool {
+        let has_sign =
+            || matches!(self.value(records, field), Value::Text(text) if text.ends_with('%'));
+        self.mapped[field].as_ref().is_some_and(|mapped| {
+            !mapped.is_unit_chosen && (mapped.unit == Some(units::PERCENT) || has_sign())
+        })
     }
 
     /// Whether a field has a column that has no value in this row.

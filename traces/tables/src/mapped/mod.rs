@@ -7,9 +7,11 @@
 //! - `mapping`: which column holds which field, and its values. `units`, `rates` and `month_names` parse them.
 //! - `totals`: recognises rows of totals. `date_order` settles whether the day or the month comes first.
 //! - `advice`: finds the `--columns` that would read an unread column, or would choose between conflicting rows.
+//! - `completion`: the error for missing fields.
 
 mod advice;
 mod choice;
+mod completion;
 mod date_order;
 pub mod mapping;
 mod month_names;
@@ -18,13 +20,15 @@ mod schema;
 mod totals;
 pub mod units;
 
-pub use self::advice::{Conflict, listed, look_like_day_numbers, pasteable};
+pub use self::advice::{
+    Conflict, listed, look_like_day_numbers, names_provision, names_share, pasteable,
+};
 pub use self::choice::TableOptions;
 pub use self::choice::{Choice, SIDE_TABLES};
 pub use self::date_order::{needs_order, with_date_order};
 use warnings::{Counted, Note};
 
-use self::mapping::Mapping;
+use self::mapping::{Doubts, Mapping};
 pub use self::schema::{Field, KnownLayout, Schema, is_known, words};
 use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
@@ -59,6 +63,8 @@ pub struct Opening<'a> {
     pub own_rows: OwnRows,
     /// How dates such as 01/02/2024 are read, if that is settled.
     pub order: Option<DateOrder>,
+    /// Whether the user's choices may be meant for other files, so that a choice of an absent column is no error.
+    pub skips_absent_columns: bool,
 }
 
 /// A table with its columns mapped to fields.
@@ -97,6 +103,7 @@ impl<'a> Opening<'a> {
             without_header: &[],
             own_rows: |_| Ok(None),
             order: None,
+            skips_absent_columns: false,
         }
     }
 
@@ -192,6 +199,9 @@ impl<'a> Opening<'a> {
         let mapping = Mapping::find(&self, &mut records, unguessed)?;
         let mut filters = Vec::new();
         for choice in schema.own(self.user).filter(|choice| choice.field == choice::WHERE) {
+            if self.skips_absent_columns && !choice.applies_to(records.rows.names()) {
+                continue;
+            }
             let column =
                 records.column(choice.column)?.ok_or_else(|| records.lacks(choice.column, ""))?;
             filters.push(Filter { column, value: choice.unit.unwrap_or_default() });
@@ -204,6 +214,11 @@ impl<'a> Table<'a> {
     /// Opens the same table again, for a separate pass over its rows.
     pub fn reopen(&self) -> Result<Table<'a>, TraceError> {
         self.opening.open_sheet(self.records.file, self.sheet.clone(), &[])
+    }
+
+    /// Returns the sheet that is read, in a workbook of several.
+    pub fn sheet(&self) -> Option<&str> {
+        self.sheet.as_deref()
     }
 
     fn lacking_field(&self) -> Option<usize> {
@@ -254,6 +269,9 @@ impl<'a> Table<'a> {
     ) -> Result<(), TraceError> {
         let Self { records, mapping, filters, opening, .. } = self;
         let mut totals = Totals::new(opening.schema, records, mapping);
+        // A named format knows its columns.
+        let is_generic = opening.defaults.is_empty() && mapping.layout.is_none();
+        let mut doubts = Doubts::of(mapping, records, is_generic);
         let mut is_at_units = mapping.has_row_of_units();
         let mut has_kept_row = false;
         let mut ambiguous = None;
@@ -286,6 +304,10 @@ impl<'a> Table<'a> {
                     .is_some_and(|label| label.explains_error(records, mapping))
             };
             match each(records, mapping, examiner) {
+                Ok(()) => {
+                    doubts.check(records, mapping, examiner);
+                    Ok(())
+                }
                 // Not even a lenient reader drops rows for that.
                 Err(error) if needs_order(&error) => {
                     ambiguous.get_or_insert(error);

@@ -1,7 +1,7 @@
 //! Kinds of tables, their fields, and the column names that stand for these.
 
 use super::choice::Choice;
-use super::units::{Kind, Unit};
+use super::units::{Kind, RELEASED_DEVICE_UNITS, Unit};
 use crate::rows::{KNOWN_NAME_BYTES_MAX, plain};
 
 /// For each prefix in `--columns`, the usual names of that table's sheet in a workbook.
@@ -131,6 +131,12 @@ impl Field {
         Self { likely_words, ..self }
     }
 
+    /// Does the same as [`Field::matches`] for the amount of a resource, without the brackets at the end of the name.
+    pub(super) fn matches_before_brackets(&self, column: &str) -> Option<NameMatch> {
+        let (name, _) = column.split_once(['(', '['])?;
+        self.matches(name).filter(|_| matches!(self.kind, Kind::Devices | Kind::Bytes))
+    }
+
     /// Compares a column's name, which may end with a unit, with the field's names.
     pub(super) fn matches(&self, column: &str) -> Option<NameMatch> {
         let header = Some(column).filter(|column| column.len() <= KNOWN_NAME_BYTES_MAX)?;
@@ -138,7 +144,8 @@ impl Field {
         let usual_count = self.usual.split_whitespace().count();
         let names = self.usual.split_whitespace().chain(self.tentative.split_whitespace());
         names.enumerate().find_map(|(rank, name)| {
-            let unit = match column.strip_prefix(name)? {
+            let suffix = column.strip_prefix(name)?;
+            let unit = match suffix {
                 "" => None,
                 unit => Some(
                     self.kind.unit(unit).or_else(|| self.kind.unit(unit.strip_prefix("in")?))?,
@@ -151,7 +158,10 @@ impl Field {
             {
                 return None;
             }
-            let is_tentative = rank >= usual_count || unit.is_some() && self.kind.is_real();
+            let is_new_unit = self.kind.is_real()
+                || self.kind == Kind::Devices
+                    && !RELEASED_DEVICE_UNITS.contains(&suffix.trim_start_matches("in"));
+            let is_tentative = rank >= usual_count || unit.is_some() && is_new_unit;
             Some(NameMatch { is_tentative, rank, unit })
         })
     }

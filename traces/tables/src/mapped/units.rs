@@ -55,8 +55,12 @@ const TIME: &[(&[&str], f64)] = &[
     (&["h", "hrs", "hours"], 3.6e9),
     (&["d", "days"], 8.64e10),
 ];
-const DEVICES: &[(&[&str], f64)] =
-    &[(&["cores", "gpus"], 1e3), (&["milli", "m"], 1.0), (&["percent"], 10.0)];
+const DEVICES: &[(&[&str], f64)] = &[
+    (&["cores", "gpus"], 1e3),
+    (&["milli", "m", "millicores", "millicore", "mcores", "millicpu", "mcpu"], 1.0),
+    (&["nanocores", "nanocore"], 1e-6),
+    (&[PERCENT.0, "%"], PERCENT.1),
+];
 const BYTES: &[(&[&str], f64)] = &[
     (&["b", "bytes"], 1.0),
     (&["kb", "k"], 1e3),
@@ -69,6 +73,19 @@ const BYTES: &[(&[&str], f64)] = &[
     (&["tib", "ti"], 1_099_511_627_776.0),
 ];
 const WATTS: &[(&[&str], f64)] = &[(&["w", "watt", "watts"], 1.0), (&["kw", "kilowatts"], 1e3)];
+
+/// A hundredth of one core or GPU.
+pub(super) const PERCENT: Unit = ("percent", 10.0);
+
+/// Short forms of "percent". They are a unit only in a table of measurements: elsewhere, `gpu_pct` is no number of GPUs.
+pub(super) const PERCENT_WORDS: [&str; 3] = ["pct", "perc", "percentage"];
+
+/// The names of units of cores that release 0.5 knew. A column whose name ends in another one is taken only tentatively.
+pub(super) const RELEASED_DEVICE_UNITS: [&str; 5] = ["cores", "gpus", "milli", "m", "percent"];
+
+/// The units of measured amounts that depend on a task's request. Amounts in these units are millionths of the request.
+pub(super) const PERCENT_OF_REQUEST: Unit = ("percent-of-request", 1e4);
+pub(super) const SHARES_OF_REQUEST: [Unit; 2] = [PERCENT_OF_REQUEST, ("share-of-request", 1e6)];
 
 /// Words for one core or GPU that are known after a number, but not in the name of a column.
 pub(super) const DEVICE_WORDS: [&str; 6] = ["vcpus", "vcpu", "cpus", "cpu", "core", "gpu"];
@@ -93,6 +110,9 @@ impl Kind {
         }
         if self == Self::Speed && !is_quotient(column) {
             return None;
+        }
+        if self == Self::Devices && column.contains('%') {
+            return Some(PERCENT);
         }
         let mut parts = column.rsplit(|letter: char| !letter.is_alphanumeric());
         self.unit(parts.find(|part| !part.is_empty()).filter(|last| *last != column)?)
@@ -133,6 +153,22 @@ impl Kind {
         found.map(|(names, size)| (names[0], *size))
     }
 
+    /// Returns the name of the unit of a bare number; `None` if this kind has no such default.
+    pub(super) const fn default_unit_name(self) -> Option<&'static str> {
+        match self {
+            Self::Instant | Self::Duration => Some("s"),
+            Self::Devices => Some("cores"),
+            Self::Watts => Some("W"),
+            Self::Text
+            | Self::Count
+            | Self::Bytes
+            | Self::Price
+            | Self::Intensity
+            | Self::Speed
+            | Self::Number => None,
+        }
+    }
+
     /// Lists the units of this kind for a message.
     pub fn unit_names(self) -> String {
         let dates = ["dmy", "mdy", "serial"].into_iter().filter(|_| self == Self::Instant);
@@ -165,9 +201,34 @@ pub(crate) fn with_unit(text: &str, kind: Kind) -> Option<(&str, f64)> {
         .and_then(|rest| rest.split_once(" for a"))
         .map_or(text, |(amount, _)| amount);
     let (number, unit) = text.split_at(text.rfind(|c: char| c.is_ascii_digit())? + 1);
-    let is_device = kind == Kind::Devices
-        && DEVICE_WORDS.iter().any(|word| word.eq_ignore_ascii_case(unit.trim()));
-    Some((number, if is_device { 1e3 } else { kind.unit(unit)?.1 }))
+    let is_device_word = || DEVICE_WORDS.iter().any(|word| word.eq_ignore_ascii_case(unit.trim()));
+    let size = match (kind, unit) {
+        // Kubernetes' metrics API writes these. At the end of a column's name, they could mean anything.
+        (Kind::Devices, "n") => 1e-6,
+        (Kind::Devices, "u") => 1e-3,
+        (Kind::Devices, _) if is_device_word() => 1e3,
+        _ => kind.unit(unit)?.1,
+    };
+    Some((number, size))
+}
+
+/// Parses GPUs with their model, as in `1X T4` or `1/6x A10`, and returns their number.
+pub(super) fn gpus_of_a_model(text: &str) -> Option<f64> {
+    let (count, model) = text.split_once(['x', 'X', '×'])?;
+    let (numerator, denominator) = count.trim().split_once('/').unwrap_or((count.trim(), "1"));
+    let gpus = numerator.parse::<f64>().ok()? / denominator.parse::<f64>().ok()?;
+    (gpus.is_finite() && model.trim_start().starts_with(char::is_alphabetic)).then_some(gpus)
+}
+
+/// Returns the likeliest unit of a bare amount of memory: the largest one in which the amount is not absurd.
+pub(super) fn likely_memory_unit(number: f64) -> &'static str {
+    match number {
+        ..1024.0 => "GiB",
+        ..1_048_576.0 => "MiB",
+        // Above 16 Mi, bytes are more usual than KiB.
+        ..16_777_216.0 => "KiB",
+        _ => "B",
+    }
 }
 
 /// Why a text is no date.

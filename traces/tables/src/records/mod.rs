@@ -115,6 +115,22 @@ impl<'a> Records<'a> {
         unread
     }
 
+    /// Marks a column as one that is read.
+    pub(crate) fn take(&mut self, column: usize) {
+        self.rows.want(column);
+        self.wanted.insert(column);
+    }
+
+    /// Whether the line that was taken for the header looks like a row of data.
+    pub fn lacks_header(&self) -> bool {
+        let names = self.rows.names();
+        let number_count = names
+            .iter()
+            .filter(|name| name.starts_with(|sign: char| sign.is_ascii_digit()))
+            .count();
+        number_count > 0 && 2 * number_count >= names.len()
+    }
+
     /// Finds a column for reading. Letter case and signs matter only if they tell two columns apart.
     pub fn column(&mut self, name: &str) -> Result<Option<usize>, TraceError> {
         let names = self.rows.names();
@@ -129,8 +145,7 @@ impl<'a> Records<'a> {
         match found[..] {
             [] => Ok(None),
             [column] => {
-                self.rows.want(column);
-                self.wanted.insert(column);
+                self.take(column);
                 Ok(Some(column))
             }
             [..] => Err(self.place().field(name, "this column is there twice")),
@@ -155,9 +170,23 @@ impl<'a> Records<'a> {
     /// Returns the error for a column that is not there, with those that are.
     pub fn lacks(&self, name: &str, advice: &str) -> TraceError {
         let names: Vec<String> = self.rows.names().iter().take(30).map(|it| quoted(it)).collect();
-        let problem = match names.is_empty() {
-            true => "there is no such column: the table is empty".to_owned(),
-            false => format!("there is no such column among {}{advice}", names.join(", ")),
+        let among = format!("there is no such column among {}", names.join(", "));
+        let problem = match self.rows.names() {
+            [] => "there is no such column: the table is empty".to_owned(),
+            _ if self.lacks_header() => {
+                format!("{among}, which look like values, so the header may be missing{advice}")
+            }
+            [only]
+                if only
+                    .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+                    .count()
+                    > 2 =>
+            {
+                format!(
+                    "{among}; the header is one column, so check that its separator is a comma, a semicolon, a tab, `|` or blanks"
+                )
+            }
+            _ => format!("{among}{advice}"),
         };
         self.place().field(name, problem)
     }

@@ -10,7 +10,7 @@ use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 
 use super::notation::{Notation, Signs, grouped_fraction};
-use super::record::Record;
+use super::record::{BLANKS, Record};
 use super::{HEADER_LINE_MAX, value};
 use crate::input::{InputFile, Text};
 use crate::rows::{FIELD_BYTES_MAX, KNOWN_NAME_BYTES_MAX, Layout, Rows, Value, plain, too_long};
@@ -139,7 +139,13 @@ impl<'a> AnyTable<'a> {
             }
             lines.push((line, self.last_line));
         }
-        let counts_columns = self.names.iter().enumerate().all(|(at, it)| *it == at.to_string());
+        if let Some(position) = self.split_at_blanks(&lines, layout) {
+            chosen = position;
+            best.0 = 2 * self.names.iter().filter(|name| (layout.is_known)(name)).count();
+        }
+        // With fewer columns, `0` or `0,1` is as likely a row of data.
+        let counts_columns = self.names.len() > 2
+            && self.names.iter().enumerate().all(|(at, it)| *it == at.to_string());
         let has_two_known = best.0 >= 4;
         if !has_two_known && !layout.without_header.is_empty() {
             self.names = layout.without_header.iter().map(|&name| name.to_owned()).collect();
@@ -161,6 +167,40 @@ impl<'a> AnyTable<'a> {
         }
         (self.next, self.line, self.last_line) = (header.end + 1, number, number);
         self.has_header = true;
+    }
+
+    /// Takes blanks for the separator if no other one gives several columns, and all `lines` after some title have the same
+    /// number of words. Returns the position of the header among the lines.
+    fn split_at_blanks(
+        &mut self,
+        lines: &[(Range<usize>, u64)],
+        layout: &Layout<'_>,
+    ) -> Option<usize> {
+        if !matches!(&self.names[..], [only] if !(layout.is_known)(only)) {
+            return None;
+        }
+        let mut record = Record::new(BLANKS);
+        let mut width = |line: &Range<usize>| {
+            record.split(&self.text, line.clone()).map_or(0, |()| record.len())
+        };
+        let widths: Vec<usize> = lines.iter().map(|(line, _)| width(line)).collect();
+        let rows = widths.chunk_by(|a, b| a == b).next_back()?;
+        let header = widths.len() - rows.len();
+        if rows[0] < 2 || rows.len() < 2 {
+            return None;
+        }
+
+        record.split(&self.text, lines[header].0.clone()).ok()?;
+        let names: Vec<String> = record
+            .fields(&self.text)
+            .map(|name| String::from_utf8_lossy(name).into_owned())
+            .collect();
+        // Without a known name, the lines above may as well be a header that has fewer words than the rows.
+        if header > 0 && !names.iter().any(|name| (layout.is_known)(name)) {
+            return None;
+        }
+        (self.names, self.record) = (names, record);
+        Some(header)
     }
 
     /// Takes the row for a header if most of its fields are names of columns, as where tables were joined. Returns whether

@@ -10,6 +10,9 @@ use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
 /// Field separators, in the order in which they are tried.
 pub(super) const DELIMITERS: [u8; 3] = [b',', b';', b'\t'];
 
+/// As a delimiter, this stands for any run of spaces and tabs. Quotes then have no meaning.
+pub(super) const BLANKS: u8 = b' ';
+
 /// The fields of one line. Its buffers are reused for the next line.
 #[derive(Debug)]
 pub(super) struct Record {
@@ -44,6 +47,14 @@ impl Record {
         self.fields.clear();
         self.is_unquoted = false;
         let bytes = &text[line.clone()];
+        if self.delimiter == BLANKS {
+            let mut from = line.start;
+            for word in bytes.split(u8::is_ascii_whitespace) {
+                self.fields.extend((!word.is_empty()).then(|| from..from + word.len()));
+                from += word.len() + 1;
+            }
+            return Ok(());
+        }
         if memchr::memchr(b'"', bytes).is_some() {
             return self.unquote(bytes);
         }

@@ -2,12 +2,14 @@
 
 use std::cell::OnceCell;
 
-use cell::Band;
 use traces_model::error::{TraceError, quoted};
 
-use super::{Mapped, Mapping, SERIAL};
-use crate::mapped::units::{DEVICE_WORDS, DateOrder, Kind};
-use crate::mapped::{Choice, Field, Opening, pasteable};
+use super::{Mapped, Mapping, Rival, SERIAL};
+use crate::mapped::schema::NameMatch;
+use crate::mapped::units::{
+    DEVICE_WORDS, DateOrder, Kind, PERCENT, PERCENT_WORDS, SHARES_OF_REQUEST, Unit,
+};
+use crate::mapped::{Choice, Field, Opening, names_provision, pasteable, words};
 use crate::records::Records;
 use crate::rows::{Value, plain};
 
@@ -15,12 +17,12 @@ use crate::rows::{Value, plain};
 const HOURLY_PRICE_MAX: f64 = 1000.0;
 
 /// Returns a cell of a row of units without its brackets.
-fn unbracketed(cell: &str) -> &str {
+pub(super) fn unbracketed(cell: &str) -> &str {
     cell.trim_matches(['(', ')', '[', ']', ' ']).trim_start_matches("in ")
 }
 
 /// Whether a cell of a row of units says nothing that changes a value, as `#` or `yyyy-mm-dd`.
-fn is_neutral(unit: &str) -> bool {
+pub(super) fn is_neutral(unit: &str) -> bool {
     let letters = plain(unit);
     let words = [
         "count", "number", "utc", "date", "time", "datetime", "iso", "x", "factor", "relative",
@@ -32,6 +34,16 @@ fn is_neutral(unit: &str) -> bool {
         || letters.contains("hmm")
 }
 
+/// A column whose name fits a field. The best one sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    is_tentative: bool,
+    may_mean_another_thing: bool,
+    rank: usize,
+    name: String,
+    column: usize,
+}
+
 impl Mapping {
     /// Takes the user's choices, else those of a format or a known layout where the table has their columns, else the usual
     /// names. The fields `unguessed` get no column by its name.
@@ -41,7 +53,10 @@ impl Mapping {
         unguessed: &[usize],
     ) -> Result<Self, TraceError> {
         let schema = opening.schema;
-        let user: Vec<Choice<'_>> = schema.own(opening.user).collect();
+        let mut user: Vec<Choice<'_>> = schema.own(opening.user).collect();
+        if opening.skips_absent_columns {
+            user.retain(|choice| choice.applies_to(records.rows.names()));
+        }
         let layout = schema.layouts.iter().find(|layout| layout.fits(records.rows.names()));
         let of_layout =
             layout.iter().flat_map(|layout| layout.columns).filter_map(|text| Choice::parse(text));
@@ -58,6 +73,8 @@ impl Mapping {
             mapped: Vec::new(),
             ignored: Vec::new(),
             tentative: Vec::new(),
+            rivals: Vec::new(),
+            has_measured_amounts: schema.has_measured_amounts,
             layout,
             order: stated_order.or(opening.order),
             first_row: records.rows.peek(),
@@ -106,8 +123,13 @@ impl Mapping {
     ) -> Result<Option<Mapped>, TraceError> {
         let field = self.fields[position];
         let names = records.rows.names();
-        let candidates = names.iter().filter_map(|name| {
-            let found = field.matches(name)?;
+        let candidates = names.iter().enumerate().filter_map(|(column, name)| {
+            let found = field.matches(name).or_else(|| {
+                // A measured column is taken even in an unknown unit, which the reader then refuses.
+                let found =
+                    field.matches_before_brackets(name).filter(|_| self.has_measured_amounts)?;
+                (!names_provision(name)).then_some(NameMatch { is_tentative: true, ..found })
+            })?;
             let is_chosen =
                 |choice: &Choice<'_>| choice.is_of_a_field() && plain(choice.column) == plain(name);
             // A column that was chosen for one field is not also guessed to be another.
@@ -117,12 +139,64 @@ impl Mapping {
             // Released versions also passed over a name that was chosen in another table.
             let is_tentative = found.is_tentative || opening.user.iter().any(is_chosen);
             let is_repeated = || names.iter().filter(|other| *other == name).nth(1).is_some();
-            (!is_tentative || !is_repeated()).then(|| (is_tentative, found.rank, name.clone()))
+            (!is_tentative || !is_repeated()).then(|| Candidate {
+                is_tentative,
+                may_mean_another_thing: self.may_mean_another_thing(name, names),
+                rank: found.rank,
+                name: name.clone(),
+                column,
+            })
         });
-        let Some((is_tentative, _, column)) = candidates.min() else { return Ok(None) };
-        self.tentative.extend(is_tentative.then_some(position));
-        self.map(&field, Choice { field: field.name, column: &column, unit: None }, records)
+        let mut candidates: Vec<Candidate> = candidates.collect();
+        candidates.sort();
+        let Some((best, others)) = candidates.split_first() else { return Ok(None) };
+
+        // No table of measurements was readable with only such a name, and to drop the column would hide its wrong values.
+        let is_measured =
+            self.has_measured_amounts && matches!(field.kind, Kind::Devices | Kind::Bytes);
+        self.tentative.extend((best.is_tentative && !is_measured).then_some(position));
+        // A percentage is no other reading of an amount of memory.
+        let others =
+            others.iter().filter(|other| field.kind != Kind::Bytes || !other.name.contains('%'));
+        self.rivals.extend(others.map(|other| Rival { field: position, column: other.column }));
+        self.map(&field, Choice { field: field.name, column: &best.name, unit: None }, records)
             .map(Some)
+    }
+
+    /// Whether a column that has one of a field's names is likely to hold something else, in view of the other columns.
+    fn may_mean_another_thing(&self, column: &str, columns: &[String]) -> bool {
+        let has = |wanted: &str| columns.iter().any(|name| plain(name) == wanted);
+        match &*plain(column) {
+            // The sockets of a host.
+            "cpu" | "cpus" if has("corespercpu") => true,
+            // The size of a virtual machine.
+            "cpucores" if self.has_measured_amounts && has("cpuusage") => true,
+            "cpuusage" if has("cpucores") => false,
+            // A utilisation, such as `%cpu` next to `cpus`.
+            _ => column.contains('%'),
+        }
+    }
+
+    /// Adds a field for a column whose name says nothing about its unit, and returns the field's position.
+    pub fn add_in_unit(
+        &mut self,
+        field: Field,
+        column: usize,
+        unit: Option<&str>,
+        records: &mut Records<'_>,
+    ) -> Result<usize, TraceError> {
+        records.take(column);
+        let name = &records.rows.names()[column];
+        let mut mapped = self.map_from(
+            &field,
+            Ok(column),
+            Choice { field: field.name, column: name, unit },
+            records,
+        )?;
+        mapped.unit = mapped.unit.filter(|_| unit.is_some());
+        self.fields.push(field);
+        self.mapped.push(Some(mapped));
+        Ok(self.fields.len() - 1)
     }
 
     /// Adds a field for a column that the reader has picked itself, and returns the field's position.
@@ -143,21 +217,37 @@ impl Mapping {
     fn map(
         &self,
         field: &Field,
-        Choice { column, unit, .. }: Choice<'_>,
+        choice: Choice<'_>,
         records: &mut Records<'_>,
     ) -> Result<Mapped, TraceError> {
-        let is_number = column.starts_with(|c: char| c.is_ascii_digit());
-        let is_word = || {
-            ["true", "false"]
-                .into_iter()
-                .chain(Band::ALL.map(Band::name))
-                .any(|word| word == column)
-        };
-        let from = match records.column(column)? {
+        let from = match records.column(choice.column)? {
             Some(position) => Ok(position),
-            None if is_number || is_word() => Err(column.to_owned()),
-            None => return Err(records.lacks(column, "")),
+            None if choice.may_be_constant() => Err(choice.column.to_owned()),
+            None => return Err(records.lacks(choice.column, "")),
         };
+        self.map_from(field, from, choice, records)
+    }
+
+    /// Returns the units that `--columns` takes for a kind of field, beside those of the kind itself.
+    fn shares_of_request(&self, kind: Kind) -> &'static [Unit] {
+        let is_measured = self.has_measured_amounts && matches!(kind, Kind::Devices | Kind::Bytes);
+        if is_measured { &SHARES_OF_REQUEST } else { &[] }
+    }
+
+    /// Lists the units that `--columns` takes for a kind of field.
+    pub fn unit_names(&self, kind: Kind) -> String {
+        let shares = self.shares_of_request(kind).iter();
+        shares.fold(kind.unit_names(), |names, (share, _)| format!("{names}, {share}"))
+    }
+
+    /// Maps a field to a column or a constant, and finds its unit.
+    pub(super) fn map_from(
+        &self,
+        field: &Field,
+        from: Result<usize, String>,
+        Choice { column, unit, .. }: Choice<'_>,
+        records: &Records<'_>,
+    ) -> Result<Mapped, TraceError> {
         let mut mapped = Mapped {
             from,
             unit: None,
@@ -175,7 +265,7 @@ impl Mapping {
             }
             (Some("serial"), _) if field.kind == Kind::Instant => mapped.unit = Some(SERIAL),
             (Some(unit), _) => {
-                let known = field.kind.unit_names();
+                let known = self.unit_names(field.kind);
                 let problem = format!(
                     "{} is no unit of `{}{}`: {known}",
                     quoted(unit),
@@ -183,7 +273,9 @@ impl Mapping {
                     field.name
                 );
                 let wrong = || records.place().field(column, problem);
-                mapped.unit = Some(field.kind.unit(unit).ok_or_else(wrong)?);
+                let mut shares = self.shares_of_request(field.kind).iter().copied();
+                let share = shares.find(|(name, _)| *name == unit);
+                mapped.unit = Some(share.or_else(|| field.kind.unit(unit)).ok_or_else(wrong)?);
             }
             (None, Ok(position)) => {
                 let header = &records.rows.names()[*position];
@@ -209,7 +301,10 @@ impl Mapping {
                         .field(header, format!("{} is no known unit: {advice}", quoted(unit))));
                 }
                 let after_usual_name = field.matches(header).and_then(|found| found.unit);
-                mapped.unit = after_usual_name.or_else(|| {
+                let is_percent = self.has_measured_amounts
+                    && field.kind == Kind::Devices
+                    && words(header).last().is_some_and(|word| PERCENT_WORDS.contains(&&**word));
+                mapped.unit = after_usual_name.or(is_percent.then_some(PERCENT)).or_else(|| {
                     [header, column].into_iter().find_map(|name| field.kind.unit_in_name(name))
                 });
             }
@@ -253,7 +348,7 @@ impl Mapping {
             else {
                 continue;
             };
-            let problem = match kind.unit(if cell == "%" { "percent" } else { &cell }) {
+            let problem = match kind.unit(&cell) {
                 Some(unit) if mapped.unit.is_none_or(|of_header| of_header == unit) => {
                     mapped.unit = Some(unit);
                     continue;
@@ -293,7 +388,7 @@ impl Mapping {
     }
 
     pub(in crate::mapped) fn has_tentative(&self) -> bool {
-        !self.tentative.is_empty()
+        self.tentative.iter().any(|&field| self.fields[field].kind != Kind::Text)
     }
 
     /// Reads the table to its end, and returns the tentative fields that have a missing or wrong value.

@@ -1,12 +1,13 @@
 //! Reads the values of mapped fields in our units.
 
-use traces_model::error::TraceError;
+use traces_model::error::{TraceError, quoted};
 
-use super::{Mapped, Mapping, SERIAL};
+use super::{Mapping, SERIAL};
+use crate::mapped::advice::names_share;
 use crate::mapped::date_order::NEEDS_ORDER;
-use crate::mapped::pasteable;
 use crate::mapped::rates::{Marked, PriceMarks};
 use crate::mapped::units::{self, Kind, NoDate};
+use crate::mapped::{Field, pasteable};
 use crate::records::Records;
 use crate::rows::{Value, rounded};
 
@@ -21,6 +22,19 @@ fn with_decimal_comma(text: &str) -> Option<f64> {
     let (whole, fraction) =
         text.split_once(',').filter(|(whole, fraction)| *whole == "0" || fraction.len() != 3)?;
     format!("{whole}.{fraction}").parse().ok()
+}
+
+/// Rounds an amount in our unit. An amount above 0 stays above 0.
+pub fn whole_amount(amount: f64) -> u64 {
+    rounded(amount).unsigned_abs().max(u64::from(amount > 0.0))
+}
+
+/// Why a bare number cannot be read.
+pub struct MissingUnit {
+    /// The end of a sentence about the number.
+    pub problem: &'static str,
+    /// The unit that the number and its column suggest.
+    pub likely: &'static str,
 }
 
 impl Mapping {
@@ -90,17 +104,83 @@ impl Mapping {
             mapped.unit.map(|it| it.1).or(usual).filter(|&size| (1.0..SERIAL.1).contains(&size));
         match whole.zip(size).map(|(whole, size)| f64::from(whole) * size) {
             Some(amount) if amount < AMOUNT_MAX => Ok(Some(rounded(amount).unsigned_abs())),
-            Some(_) | None => self.any_amount(records, field, mapped, value),
+            Some(_) | None => Ok(self.exact_amount(records, field)?.map(whole_amount)),
         }
     }
 
-    fn any_amount(
+    /// Returns the unit that a field's value needs in `--columns`, if the value is a bare number that cannot do without.
+    pub fn missing_unit(&self, records: &Records<'_>, field: usize) -> Option<MissingUnit> {
+        let mapped = self.mapped[field].as_ref().filter(|mapped| mapped.unit.is_none())?;
+        let number = records.as_number(self.value(records, field))?;
+        let kind = self.fields[field].kind;
+        let is_time = matches!(kind, Kind::Instant | Kind::Duration);
+        let (problem, likely) = if kind == Kind::Bytes && number != 0.0 {
+            let is_share =
+                self.has_measured_amounts && names_share(self.column_name(records, field));
+            let likely = units::likely_memory_unit(number);
+            ("has no unit", if is_share { units::PERCENT_OF_REQUEST.0 } else { likely })
+        } else if is_time && number * 1e6 >= AMOUNT_MAX {
+            let likely = match number {
+                ..1e13 => "ms",
+                ..1e16 => "us",
+                _ => "ns",
+            };
+            ("is too large for seconds", likely)
+        } else if is_time && !mapped.takes_seconds {
+            ("has no unit, and other times are not in seconds", "s")
+        } else {
+            return None;
+        };
+        Some(MissingUnit { problem, likely })
+    }
+
+    /// Returns the error for a field that lacks its unit. It also asks for the other units that the row lacks.
+    fn ask_for_units(&self, records: &Records<'_>, field: usize, own: &MissingUnit) -> TraceError {
+        let choice = |field, missing: &MissingUnit| {
+            let column = pasteable(self.column_name(records, field));
+            format!("{}={column}:{}", self.option_name(field), missing.likely)
+        };
+        let mut problem = own.problem.to_owned();
+        let mut choices = vec![choice(field, own)];
+        for other in (0..self.fields.len()).filter(|&other| other != field) {
+            // Columns that a reader has added repeat the name of a field.
+            if self.fields[other].name != self.fields[field].name
+                && let Some(missing) = self.missing_unit(records, other)
+            {
+                let column = quoted(self.column_name(records, other));
+                problem += &format!(", and {column} {}", missing.problem);
+                choices.push(choice(other, &missing));
+            }
+        }
+        let (choices, units) = (choices.join(","), self.unit_names(self.fields[field].kind));
+        let advice =
+            format!("add --columns {choices} if that guess is right; the units are {units}");
+        self.error(records, field, &format!("{problem}: {advice}"))
+    }
+
+    /// Parses an amount of cores or bytes that has its own unit.
+    fn with_own_unit(&self, records: &Records<'_>, field: usize, text: &str) -> Option<f64> {
+        let Field { name, kind, .. } = self.fields[field];
+        let number = |text| records.as_number(Value::Text(text));
+        if self.is_share_of_request(field) {
+            return Some(number(text.strip_suffix('%')?.trim_end())? * units::PERCENT_OF_REQUEST.1);
+        }
+        // `docker stats` writes `900MiB / 15.6GiB`, with the limit after the slash.
+        let used = text.split_once(" / ").filter(|_| self.has_measured_amounts);
+        let text = used.map_or(text, |(used, _)| used);
+        let amount =
+            units::with_unit(text, kind).and_then(|(text, size)| Some(number(text)? * size));
+        amount.or_else(|| Some(units::gpus_of_a_model(text).filter(|_| name == "gpu")? * 1e3))
+    }
+
+    /// Does the same as [`Mapping::amount`] without rounding, for amounts that are still to be added up or divided.
+    pub fn exact_amount(
         &self,
         records: &Records<'_>,
         field: usize,
-        mapped: &Mapped,
-        value: Value<'_>,
-    ) -> Result<Option<u64>, TraceError> {
+    ) -> Result<Option<f64>, TraceError> {
+        let Some(mapped) = &self.mapped[field] else { return Ok(None) };
+        let value = self.value(records, field);
         let kind = &self.fields[field].kind;
         let wrong = |problem: &str| Err(self.error(records, field, problem));
         let ask = |problem: &str, example: &str| {
@@ -117,17 +197,10 @@ impl Mapping {
             (Some(number), ..) => match (mapped.unit, kind) {
                 (Some(("serial", size)), _) if number != 0.0 => number * size - SERIAL_1970_US,
                 (Some((_, size)), _) => number * size,
-                (None, Kind::Bytes) if number != 0.0 => {
-                    return ask("has no unit", "GiB, or B, KiB, MiB, MB, GB");
-                }
-                (None, Kind::Instant | Kind::Duration) if !mapped.takes_seconds => {
-                    return ask(
-                        "has no unit, and other times are not in seconds",
-                        "s, or ms, us, ns",
-                    );
-                }
-                (None, Kind::Instant | Kind::Duration) if number * 1e6 >= AMOUNT_MAX => {
-                    return ask("is too large for seconds", "ms, or us, ns");
+                (None, Kind::Bytes | Kind::Instant | Kind::Duration)
+                    if let Some(missing) = self.missing_unit(records, field) =>
+                {
+                    return Err(self.ask_for_units(records, field, &missing));
                 }
                 (None, Kind::Instant | Kind::Duration) => number * 1e6,
                 (None, Kind::Devices) => number * 1e3,
@@ -157,16 +230,15 @@ impl Mapping {
                 None => return wrong("is no duration, such as 5400, 1h30m or 01:30:00"),
             },
             (_, Value::Text(text), Kind::Devices | Kind::Bytes)
-                if let Some((number, size)) = units::with_unit(text, *kind)
-                    && let Some(number) = records.as_number(Value::Text(number)) =>
+                if let Some(amount) = self.with_own_unit(records, field, text) =>
             {
-                number * size
+                amount
             }
             _ => return wrong("is not a number"),
         };
         if !(0.0..AMOUNT_MAX).contains(&amount) {
             return wrong(if amount < 0.0 { "is negative" } else { "is too large" });
         }
-        Ok(Some(rounded(amount).unsigned_abs().max(u64::from(amount > 0.0))))
+        Ok(Some(amount))
     }
 }
