@@ -87,7 +87,9 @@ fn rank(finding: &Finding, note: Option<&Note>) -> u8 {
     };
 
     match note {
-        Some(Note::MachineTotals { .. } | Note::CatalogueTotals { .. }) => 0,
+        Some(
+            Note::MachineTotals { .. } | Note::CatalogueTotals { .. } | Note::UsageTotals { .. },
+        ) => 0,
         None if matches!(finding.kind, SkippedRow | BrokenOffFile) => 1,
         None if matches!(
             finding.kind,

@@ -39,6 +39,15 @@ def test_usage_can_be_a_table():
     assert metric(replay, "cpu_unserved") == pytest.approx(2 / 6)
 
 
+def test_usage_can_be_a_list_of_files_and_tables(tmp_path):
+    jobs = pa.table({"id": ["web"], "submit": [0], "duration": [600], "tasks": [2], "cpu": [1]})
+    (tmp_path / "cpu.csv").write_text("Time,web\n0,3\n")
+    memory = pa.table({"id": ["web"], "time": [0], "ram_gib": [5]})
+    replay = fm.replay(jobs, "best-fit", usage=[tmp_path / "cpu.csv", memory], cluster="2:cpu=4,ram=8Gi")
+    assert metric(replay, "cpu_unserved") == pytest.approx(2 / 6)
+    assert metric(replay, "memory_shortage_share") == pytest.approx(1 / 2)
+
+
 def test_the_extract_of_bitbrains_fills_gaps_and_can_be_replayed(tmp_path):
     write_vm(tmp_path / "source/1.csv", range(4032))
     write_vm(tmp_path / "source/2.csv", [*range(100), *range(200, 4032)])

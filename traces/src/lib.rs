@@ -158,7 +158,7 @@ pub mod internal {
     pub use crate::name::TraceName;
     pub use crate::reading::MachineForm;
     pub use crate::recognise::looks_like_trace;
-    pub use crate::remarks::{Remarks, own_findings};
+    pub use crate::remarks::{Remarks, own_findings, take_doubts};
     pub use crate::series::SeriesOptions;
     pub use crate::series::carbon::read_carbon;
     pub use crate::series::spot::read_spot_supply;
@@ -175,7 +175,7 @@ pub mod internal {
     pub use traces_model::events::RunEnd;
     pub use traces_model::extended_doctor::{ExtendedDoctor, Notes};
     pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
-    pub use traces_model::history::pieces::{Numbering, Piece, Totals, is_copy};
+    pub use traces_model::history::pieces::{LargeRequest, Numbering, Piece, Totals, is_copy};
     pub use traces_model::keys::{JOB_IDS, original_job};
     pub use traces_model::usage::curves::UsageStep;
     pub use traces_tables::input::scope::{

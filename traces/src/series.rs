@@ -4,7 +4,7 @@
 //! `clock` puts the rows on the trace's clock.
 
 pub(crate) mod carbon;
-mod clock;
+pub(crate) mod clock;
 pub(crate) mod spot;
 
 use cell::cost::Series;

@@ -179,16 +179,16 @@ pub struct RunConfig {
     /// Override --usage-ratio for one priority band (repeatable).
     #[arg(long, value_name = "BAND:cpu=C,ram=R")]
     pub band_ratio: Vec<BandRatioArg>,
-    /// Table of the tasks' CPU and memory usage over time.
+    /// File or folder with the tasks' CPU and memory usage over time (repeatable).
     ///
-    /// The columns are id (or service), time, cpu and ram. Each row gives the usage of one task from that time until
-    /// the next row.
+    /// The usual columns are id (or service, or pod), time, cpu and ram. Each row gives the usage of one task from that
+    /// time until the next row. Prometheus' JSON, Grafana's CSV and a file per virtual machine are read too.
     ///
     /// `--usage trace` reads the trace's own usage table, however large it is. `--usage model` adds synthetic usage
     /// where the trace has none, from the model that --reclaim uses.
     #[arg(long, value_name = "FILE")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub usage: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty", with = "super::usage::one_or_several")]
+    pub usage: Vec<String>,
     /// Set each arriving task's requests from its service's past usage.
     ///
     /// The CPU request is the `cpu` factor times a percentile (p1 to p99, or `peak`) of the past week's CPU usage.

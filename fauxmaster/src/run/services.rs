@@ -43,7 +43,7 @@ impl RunConfig {
         self.operations().changes_cell()
             || self.outages().is_some()
             || self.redeploy.is_some()
-            || self.usage.is_some()
+            || !self.usage.is_empty()
     }
 }
 

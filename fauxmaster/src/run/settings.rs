@@ -153,7 +153,7 @@ impl Run {
         scenario.has_cpu_contention = self.cpu_contention;
         scenario.checkpoint_every_us = micros(self.checkpoint_interval).try_into().ok();
         scenario.allows_bursts = self.right_size.is_some();
-        scenario.models_usage = self.usage.as_deref() == Some(super::usage::MODEL);
+        scenario.models_usage = self.has_usage_model();
         scenario.outages = self.outages();
         scenario.measures_exposure =
             self.outages().is_some() || self.racks.is_some() || self.spread_services;

@@ -7,7 +7,7 @@ use replay::internal::{HarmLimits, right_size, tasks_without_usage};
 use replay::steady::Steady;
 use traces::ReadOptions;
 use traces::history::HistoryOptions;
-use traces::internal::{read_usage, size_with_usage};
+use traces::internal::size_with_usage;
 use warnings::Warning;
 
 use super::Run;
@@ -17,18 +17,55 @@ use crate::work::Work;
 const OWN_TABLE: &str = "trace";
 
 /// The value of `--usage` that completes the trace's usage with the model of `--reclaim`.
-pub(super) const MODEL: &str = "model";
+const MODEL: &str = "model";
 
 /// The largest trace, in bytes on disk, whose own usage is read although no option asks for it.
 const UNASKED_BYTES_MAX: u64 = 16 << 20;
 
+/// For `#[serde(with)]` on `--usage`. Release 0.5 stored its one value as a text, which is a part of the key of stored runs.
+pub(super) mod one_or_several {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Stored {
+        One(Option<String>),
+        Several(Vec<String>),
+    }
+
+    pub(in crate::run) fn serialize<S: Serializer>(
+        all: &[String],
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        match all {
+            [only] => only.serialize(serializer),
+            _ => all.serialize(serializer),
+        }
+    }
+
+    pub(in crate::run) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<String>, D::Error> {
+        Ok(match Stored::deserialize(deserializer)? {
+            Stored::One(only) => Vec::from_iter(only),
+            Stored::Several(all) => all,
+        })
+    }
+}
+
 impl Run {
-    pub(super) fn usage_file(&self) -> Option<&str> {
-        self.usage.as_deref().filter(|&usage| usage != OWN_TABLE && usage != MODEL)
+    /// Returns the files and folders of `--usage`.
+    pub(super) fn usage_files(&self) -> &[String] {
+        if self.usage == [OWN_TABLE] || self.has_usage_model() { &[] } else { &self.usage }
+    }
+
+    /// Whether the run has `--usage model`.
+    pub(super) fn has_usage_model(&self) -> bool {
+        self.usage == [MODEL]
     }
 
     pub(super) fn models_usage(&self) -> bool {
-        self.reclaim.is_some() || self.usage.as_deref() == Some(MODEL)
+        self.reclaim.is_some() || self.has_usage_model()
     }
 
     pub(super) fn harm_limits(&self) -> HarmLimits {
@@ -46,15 +83,15 @@ impl Run {
             self.max_memory_shortage
                 .filter(|_| !self.models_usage())
                 .and(Some("--max-memory-shortage")),
-            self.usage.as_ref().filter(|&usage| usage != MODEL).and(Some("--usage trace")),
+            (!self.usage.is_empty() && !self.has_usage_model()).then_some("--usage trace"),
         ];
         options.into_iter().flatten().next()
     }
 
     /// Adds the table of `--usage` to a workload that was just read.
     pub(super) fn add_usage(&self, mut work: Work) -> anyhow::Result<Work> {
-        if let Some(path) = self.usage_file() {
-            read_usage(path, &mut work.recording, &self.table_options()).context("--usage")?;
+        if !self.usage_files().is_empty() {
+            work.read_usage(self.usage_files(), &self.table_options()).context("--usage")?;
         } else if work.recording.usage.is_none() && !self.history_options().reads_usage {
             self.add_unasked_usage(&mut work);
         }
@@ -114,6 +151,11 @@ impl Run {
 
     pub(super) fn check_usage_options(&self) -> anyhow::Result<()> {
         ensure!(
+            self.usage.len() < 2
+                || self.usage.iter().all(|usage| usage != OWN_TABLE && usage != MODEL),
+            "--usage trace and --usage model do not go with another --usage"
+        );
+        ensure!(
             self.harm_limits() == HarmLimits::default()
                 || self.fewest_machines.is_some() && !self.drain && !self.cpu_contention,
             "--max-cpu-unserved and --max-memory-shortage need --fewest-machines, without --drain and --cpu-contention"
@@ -127,12 +169,11 @@ impl Run {
             "--right-size does not go with --auto-limits or --scale, which size jobs from their submitted limits"
         );
         ensure!(
-            self.usage.as_deref() != Some(MODEL)
-                || self.right_size.is_none() && self.autoscaling().is_none(),
+            !self.has_usage_model() || self.right_size.is_none() && self.autoscaling().is_none(),
             "--usage model is a share of each request, which --right-size, --auto-limits and --scale change"
         );
         ensure!(
-            self.usage.is_none() || !self.trace.starts_with(Steady::PREFIX),
+            self.usage.is_empty() || !self.trace.starts_with(Steady::PREFIX),
             "--usage: the jobs of a steady cell are drawn at random, so no table can name them"
         );
         Ok(())
@@ -150,7 +191,7 @@ impl Run {
             "--right-size: the jobs of a synthetic trace have no past"
         );
         ensure!(
-            self.usage.is_none() && self.right_size.is_none()
+            self.usage.is_empty() && self.right_size.is_none()
                 || self.offered_load.is_empty()
                 || !work.is_job_log(),
             "--offered-load changes the clock of a job log, which the usage follows"

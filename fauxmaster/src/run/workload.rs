@@ -4,7 +4,7 @@ use anyhow::Context;
 use replay::internal::{Replayed, draw_priorities};
 use replay::{Options, Watch, what_if};
 use traces::history::{HistoryOptions, What};
-use traces::internal::{Holding, MachineForm, Sizes, TableOptions};
+use traces::internal::{Holding, MachineForm, Sizes, TableOptions, take_doubts};
 use traces::{ReadOptions, TraceError};
 use warnings::Warning;
 
@@ -70,13 +70,10 @@ impl Run {
         if self.pools() {
             return Work::read_as(&self.trace_name, options, of, MachineForm::Pooled, holding);
         }
-        self.add_usage(self.add_speeds(Work::read_as(
-            &self.trace_name,
-            options,
-            of,
-            form,
-            holding,
-        )?)?)
+        let work = Work::read_as(&self.trace_name, options, of, form, holding)?;
+        let mut work = self.add_usage(self.add_speeds(work)?)?;
+        work.warnings.extend(take_doubts(&mut work.recording));
+        Ok(work)
     }
 
     /// Returns an option that needs the whole trace in memory, if the run has one.
@@ -87,7 +84,6 @@ impl Run {
             self.autoscaling().and(Some("--scale or --auto-limits")),
             self.right_size.and(Some("--right-size")),
             self.redeploy.and(Some("--redeploy")),
-            self.usage_file().and(Some("--usage FILE")),
         ];
         options.into_iter().flatten().next()
     }
@@ -95,11 +91,10 @@ impl Run {
     /// Reads all jobs into memory if an option or a policy needs them, and checks that a replay fits.
     fn hold_if_needed(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
         let needs_all = |Options { policy, .. }: &&Options| {
-            // A hook may keep the ids of tasks, and a real kube-scheduler does.
-            policy.is_own() || real::is_named(policy.name()) || policy.abilities().reads_workload
+            // A real kube-scheduler keeps the ids of tasks.
+            real::is_named(policy.name()) || policy.abilities().reads_workload
         };
-        work.reads_past_usage =
-            policies.iter().any(|options| options.policy.abilities().reads_services);
+        work.expect_policies(policies);
         let of_policy = policies
             .iter()
             .find(needs_all)
@@ -128,7 +123,7 @@ impl Run {
             self.lenient,
             self.pools(),
             self.history_options(),
-            self.usage_file(),
+            self.usage_files(),
             self.trace
         )
     }
@@ -145,7 +140,7 @@ impl Run {
             ("carbon.", "carbon", self.carbon.is_some()),
             ("spot.", "spot-series", self.spot_series.is_some()),
             ("speeds.", "speeds", !self.speeds.is_empty()),
-            ("usage.", "usage", self.usage_file().is_some()),
+            ("usage.", "usage", !self.usage_files().is_empty()),
         ] {
             if options.mentions(prefix) && !is_given {
                 work.warnings.push(Warning::ColumnsWithoutTable {
@@ -160,7 +155,7 @@ impl Run {
         HistoryOptions {
             until_us: self.until_us(),
             follows_parents: self.children == ChildrenName::Follow,
-            reads_usage: self.usage_file().is_none()
+            reads_usage: self.usage_files().is_empty()
                 && (self.cpu_contention
                     || self.models_usage()
                     || self.autoscaling().is_some()

@@ -64,6 +64,43 @@ fn the_workload_of_events_keeps_the_usage() {
 }
 
 #[test]
+fn several_files_give_what_one_table_gives() {
+    let site = burst();
+    site.write("cpu.csv", ["Time,web", "0,1", "100,3", "700,1"]);
+    site.write("memory.csv", ["id,time,ram", "web,0,1Gi", "web,100,5Gi", "web,700,1Gi"]);
+    let one = site.replay(&format!("{USAGE} --policy best-fit"));
+    let several =
+        site.replay("--usage cpu.csv --usage memory.csv --pass-every 0s --policy best-fit");
+
+    assert_eq!(several["metrics"], one["metrics"]);
+    assert!(
+        site.refusal("replay --usage cpu.csv --usage model").contains("do not go with another")
+    );
+}
+
+#[test]
+fn the_size_of_the_machines_does_not_change_what_a_divided_job_uses() {
+    for cluster in ["1:cpu=16,ram=16Gi", "2:cpu=8,ram=8Gi", "4:cpu=4,ram=4Gi"] {
+        let mut site =
+            site("id,submit,duration,cpu,ram a,0,600,16,16Gi", "id,time,cpu,ram a,0,20,12Gi");
+        site.trace = site.trace.replace("2:cpu=4,ram=8Gi", cluster);
+        let report = site.replay(USAGE);
+
+        assert_near(metric(&report, "cpu_unserved"), 4.0 / 20.0, 1e-12);
+        assert_eq!(report["memory_shortages"], 0, "{cluster}");
+    }
+}
+
+#[test]
+fn a_doubt_about_a_table_is_a_warning_and_no_note() {
+    let report = site("id,submit,duration,cpu a,0,600,1", "id,time,cpu a,0,500").replay(USAGE);
+
+    assert_eq!(report["warning_codes"][0]["note"]["code"], "implausible_usage");
+    let notes = report["note_codes"].to_string();
+    assert!(notes.contains("usage_totals") && !notes.contains("implausible_usage"), "{notes}");
+}
+
+#[test]
 fn rows_name_a_service_or_its_rows_and_other_tasks_use_their_requests() {
     let jobs = "id,service,submit,duration,cpu a,web,0,600,1 b,web,0,600,1 c,,0,600,2";
     for (usage, unserved, without) in [
@@ -80,10 +117,10 @@ fn rows_name_a_service_or_its_rows_and_other_tasks_use_their_requests() {
 #[test]
 fn a_wrong_table_is_refused_with_its_line_and_field() {
     for (usage, message) in [
-        ("id,time,cpu a,0,1", "usage.csv:1: field `ram`"),
+        ("id,time a,0", "usage.csv:1: field `cpu`"),
         ("time,cpu,ram 0,1,1Gi", "--columns usage.id=COLUMN"),
         ("id,time,cpu,ram a,0,-1,1Gi", "usage.csv:2: field `cpu`"),
-        ("id,time,cpu,ram a,0,,1Gi", "usage.csv:2: field `cpu`: has no value"),
+        ("id,time,cpu,ram a,,1,1Gi", "usage.csv:2: field `time`: has no value"),
         ("id,time,cpu,ram a,0,1,4", "--columns usage.ram=ram:GiB"),
         ("id,time,cpu,ram a,2025-03-01,1,1Gi", "the trace has no dates"),
         ("id,time,cpu,ram a,5,1,1Gi a,5,2,1Gi", "usage.csv:3: field `time`"),

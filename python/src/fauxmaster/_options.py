@@ -30,7 +30,7 @@ def written(**options: object) -> list[str]:
             value = f"cpu={cpu},ram={ram}"
         if value is True:
             arguments.append(flag)
-        elif name in ("band_ratio", "cluster", "speeds") and isinstance(value, list):
+        elif name in ("band_ratio", "cluster", "speeds", "usage") and isinstance(value, list):
             arguments += [f"{flag}={item}" for item in value]
         elif value is not None and value is not False:
             arguments.append(f"{flag}={value}")

@@ -104,6 +104,13 @@ class Replay:
         return f"<fauxmaster.Replay by {report['policy']}: {hours:.2f} h of {report['trace']}>"
 
 
+def _file_of_usage(source: Any) -> str:
+    """Return the path of a file, a folder or a table of usage."""
+    if isinstance(source, str | os.PathLike):
+        return str(os.fspath(source))
+    return saved(source, "a file or a table of usage")
+
+
 @additions_hidden()
 def replay(
     trace: Any = "google-2011-4h",
@@ -132,9 +139,9 @@ def replay(
     Google's traces and whenever you give a usage ratio.
 
     `records=False` saves memory by not keeping the tables `jobs`, `tasks` and `events`. `speeds` is a file,
-    a table, a function or a list of these; see `help(fauxmaster.speeds)`. `usage` is a file or a table with
-    the columns `id` (or `service`), `time`, `cpu` and `ram`. `carbon`, `catalogue` and `spot_series` take a
-    table instead of a file too.
+    a table, a function or a list of these; see `help(fauxmaster.speeds)`. `usage` is a file, a folder, a
+    table or a list of these, usually with the columns `id` (or `service`), `time`, `cpu` and `ram`.
+    `carbon`, `catalogue` and `spot_series` take a table instead of a file too.
 
     Other keywords are options of `fauxmaster replay --help`, with `_` for `-`: `from_`, `for_`, `start`,
     `drain`, `offered_load`, `decision_time`, `spread`, `band_ratio` (a list), `preset`, `after_eviction`,
@@ -145,16 +152,13 @@ def replay(
     A function may take a third parameter, `now`: see `help(fauxmaster.Now)`.
     """
     name = named(trace, cluster=cluster, columns=columns)
-    if isinstance(usage, os.PathLike):
-        usage = os.fspath(usage)
-    elif usage is not None and not isinstance(usage, str):
-        usage = saved(usage, "a file or a table of usage")
+    sources = [] if usage is None else usage if isinstance(usage, list) else [usage]
     models = [] if speeds is None else speeds if isinstance(speeds, list) else [speeds]
     reading: dict[str, Any] = {"until": until, "lenient": lenient, **options}
     arguments = written(
         trace=name,
         speeds=[_speeds.speeds(it, name, **reading) for it in models],
-        usage=usage,
+        usage=[_file_of_usage(source) for source in sources],
         until=until,
         accounting=accounting,
         usage_ratio=usage_ratio,

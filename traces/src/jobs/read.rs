@@ -198,6 +198,7 @@ impl Jobs {
             without_header: preset.without_header,
             own_rows: preset.rows,
             order,
+            skips_absent_columns: false,
         };
         let mut table = opening.open(file)?;
         table.records.stand_ins = preset.stand_ins;

@@ -50,6 +50,10 @@ impl JobRows {
     }
 
     pub(crate) fn push(&mut self, row: JobRow) {
+        // Doubling would hold two large copies for a moment. Room that is never used takes no memory.
+        if self.held.len() == HELD_MAX / 16 && self.pages.is_empty() {
+            let _ = self.held.try_reserve_exact(HELD_MAX - self.held.len());
+        }
         self.held.push(row);
         let held_max = if self.pages.is_empty() { HELD_MAX } else { PAGE_LENGTH };
         if self.held.len() >= held_max && self.failure.is_none() {

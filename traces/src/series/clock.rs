@@ -25,7 +25,8 @@ pub(super) struct Coverage {
     trace_us: Range<u64>,
 }
 
-fn shown(time_us: u64) -> String {
+/// Writes a time as a date, or as seconds if it is too early for one.
+pub(crate) fn shown(time_us: u64) -> String {
     let date =
         i64::try_from(time_us).ok().and_then(|us| jiff::Timestamp::from_microsecond(us).ok());
     match date.filter(|_| time_us >= DATE_US_MIN) {

@@ -1,6 +1,23 @@
-//! Tables of usage over time. `table` reads the table of `--usage`, for any workload.
+//! Tables of usage over time. `table` reads the files of `--usage`, for any workload, in two stages.
+//!
+//! The first stage turns each file into `samples`. `inspection` finds the file's `layout`, `prometheus` presents Prometheus'
+//! JSON as a table, and `rows` reads the rows. `subjects` has the names that samples may have, and `metrics` interprets the
+//! names of metrics and files.
+//!
+//! The second stage, `assignment`, gives each task its curve, and `comparison` checks the curves against the jobs.
 
+mod assignment;
+mod comparison;
+mod inspection;
+mod layout;
+mod metrics;
+mod prometheus;
+mod rows;
+mod samples;
+mod subjects;
 pub(crate) mod table;
+#[cfg(test)]
+mod tests;
 
 use std::fs;
 use std::path::Path;

@@ -126,7 +126,7 @@ impl Tables {
         if run.auto_limits.is_none() {
             super::delay::check(&self.attempts, &self.tasks, report)?;
         }
-        if run.usage.as_ref().is_some_and(|usage| usage != "model")
+        if run.usage.iter().any(|usage| usage != "model")
             && run.autoscaling().is_none()
             && report.metrics.value("cpu_unserved").is_some()
         {

@@ -8,7 +8,7 @@ use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState,
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::history::{Act, Arrival, Decision, History, Life, Outside, What};
+use traces_model::history::{Act, Arrival, Decision, History, Life, Outside, ReplacementPod, What};
 use traces_model::keys::{TaskKey, small};
 use warnings::Note;
 
@@ -44,6 +44,7 @@ struct Builder<'a> {
     outside: Vec<Outside>,
     decisions: Vec<Decision>,
     services: BTreeSet<u64>,
+    replacement_pods: Vec<ReplacementPod>,
     users: BTreeMap<&'a str, UserId>,
     name_counts: BTreeMap<String, u32>,
 }
@@ -149,6 +150,7 @@ impl<'a> Builder<'a> {
             acts: Vec::new(),
             decisions: Vec::new(),
             services: BTreeSet::new(),
+            replacement_pods: Vec::new(),
             users: BTreeMap::new(),
             name_counts: BTreeMap::new(),
         }
@@ -232,6 +234,11 @@ impl<'a> Builder<'a> {
             }));
         }
 
+        let key = TaskKey { job: self.cell.jobs.len() as u64, index };
+        for later in &demand.stays[1..] {
+            self.replacement_pods.push(ReplacementPod { task: key, name: later.pod.name.clone() });
+        }
+
         for (number, version) in (first..).zip(versions) {
             let mut task = Task::new(index, self.in_borg[&version.value].limit);
             task.only_on = stay.seat.filter(|_| spec.is_daemon).map(|seat| seat.machine);
@@ -266,7 +273,7 @@ impl<'a> Builder<'a> {
             );
             job.tasks.push(task);
             self.lives.push(Life {
-                key: TaskKey { job: self.cell.jobs.len() as u64, index },
+                key,
                 arrival,
                 acts: first_act..small(self.acts.len()),
                 repeated_count: 0,
@@ -315,6 +322,7 @@ impl<'a> Builder<'a> {
             mut outside,
             mut decisions,
             services,
+            replacement_pods,
             ..
         } = self;
         set_bands(&mut cell, &kube);
@@ -335,6 +343,7 @@ impl<'a> Builder<'a> {
         history.decisions = decisions.into();
         history.log.origin_us = log.origin_us.unwrap_or(0).max(0).unsigned_abs();
         history.log.services = services.into();
+        history.log.replacement_pods = replacement_pods.into();
         history
     }
 }

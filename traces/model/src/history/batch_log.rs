@@ -56,6 +56,14 @@ pub struct BatchLog {
     #[serde(default)]
     #[doc(hidden)]
     pub service_rows: Arc<[ServiceRow]>,
+    /// The rows of a job table whose tasks the reader has divided among machines, by their first task.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub divided_rows: Arc<[DividedRow]>,
+    /// The pods of a recording that replaced a victim, and so are the victim's task. They are sorted by task, then by time.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub replacement_pods: Arc<[ReplacementPod]>,
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
     #[doc(hidden)]
@@ -73,6 +81,28 @@ pub struct ServiceRow {
     pub id: String,
     /// The tasks of the row.
     pub tasks: TaskRange,
+}
+
+/// A row of a job table in which one stated task has become several.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DividedRow {
+    /// The parts of all tasks of the row.
+    pub tasks: TaskRange,
+    /// The number of parts of one stated task.
+    pub part_count: u64,
+    /// The CPU that those parts request together.
+    pub milli_cpu: u64,
+    /// The memory that those parts request together.
+    pub bytes: u64,
+}
+
+/// A later pod of a task.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplacementPod {
+    /// The task.
+    pub task: TaskKey,
+    /// The pod's name, without its namespace.
+    pub name: String,
 }
 
 /// How a job of a live cell queues.
@@ -115,6 +145,22 @@ impl BatchLog {
     #[must_use]
     pub fn start_of(&self, job: u64) -> Option<&Start> {
         self.starts.binary_search_by_key(&job, |it| it.job).ok().map(|at| &self.starts[at])
+    }
+
+    /// Returns the row of a task that is a part of a divided one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn divided_row_of(&self, task: TaskKey) -> Option<&DividedRow> {
+        let next = self.divided_rows.partition_point(|row| row.tasks.first <= task);
+        self.divided_rows[..next].last().filter(|row| row.tasks.contains(task))
+    }
+
+    /// Iterates over the names of a task's later pods.
+    #[doc(hidden)]
+    pub fn replacement_pods_of(&self, task: TaskKey) -> impl Iterator<Item = &str> {
+        let first = self.replacement_pods.partition_point(|pod| pod.task < task);
+        let own = self.replacement_pods[first..].iter().take_while(move |pod| pod.task == task);
+        own.map(|pod| &*pod.name)
     }
 
     /// Returns the work that a recorded eviction cost, if the trace tells it.

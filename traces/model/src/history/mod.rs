@@ -24,7 +24,9 @@ use serde::{Deserialize, Serialize};
 use crate::doctor::Doctor;
 use crate::examiner::Examiner;
 use crate::extended_doctor::{ExtendedDoctor, Notes};
-pub use crate::history::batch_log::{BatchLog, JobTerms, ServiceRow, Start};
+pub use crate::history::batch_log::{
+    BatchLog, DividedRow, JobTerms, ReplacementPod, ServiceRow, Start,
+};
 use crate::keys::TaskKey;
 use crate::kinship::Kinship;
 use crate::usage::Usage;

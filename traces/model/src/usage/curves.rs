@@ -36,6 +36,20 @@ impl TaskRange {
     pub const fn whole_job(job: u64) -> Self {
         Self { first: TaskKey { job, index: 0 }, count: u32::MAX }
     }
+
+    /// Whether a task is in the range.
+    pub const fn contains(&self, task: TaskKey) -> bool {
+        task.job == self.first.job
+            && task.index >= self.first.index
+            && task.index - self.first.index < self.count
+    }
+
+    /// Whether a task is the next one after the range.
+    pub const fn is_followed_by(&self, task: TaskKey) -> bool {
+        task.job == self.first.job
+            && task.index >= self.first.index
+            && task.index - self.first.index == self.count
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -89,14 +103,8 @@ impl Curves {
 
     pub(crate) fn number_of(&self, task: TaskKey) -> Option<usize> {
         let next = self.assignments.partition_point(|assignment| assignment.tasks.first <= task);
-        match self.assignments[..next].last() {
-            Some(&Assignment { tasks: TaskRange { first, count }, curve })
-                if first.job == task.job && task.index - first.index < count =>
-            {
-                Some(curve)
-            }
-            _ => None,
-        }
+        let last = self.assignments[..next].last()?;
+        last.tasks.contains(task).then_some(last.curve)
     }
 
     /// Returns the numbers of the curves of a job's tasks, by the time at which the curves begin.

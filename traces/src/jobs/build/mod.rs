@@ -25,7 +25,7 @@ use self::shapes::Shapes;
 use self::tasks::{Maker, Table};
 use super::read::Jobs;
 use crate::format::{Parents, Reader};
-use crate::memory::Need;
+use crate::memory::{Held, Need};
 
 pub(super) const DAY_US: u64 = 86_400_000_000;
 
@@ -38,6 +38,7 @@ pub(crate) fn build(
     mut machines: Vec<Machine>,
     mut jobs: Jobs,
 ) -> Result<History, TraceError> {
+    Need::of_new(jobs.rows.len() as u64, Held::Rows).check(&reader.source.given)?;
     let has = resources::compare(reader, &mut machines, &jobs)?;
     let origin_us = set_clock(&jobs, &mut reader.examiner);
     let shapes = Shapes::of(reader, &mut machines, &mut jobs, has)?;

@@ -6,7 +6,7 @@ use std::ops::Range;
 use cell::{Band, DomainKind, Job, Spread, Task, UserId};
 use traces_model::error::TraceError;
 use traces_model::history::pieces::{Piece, fold_sizes};
-use traces_model::history::{Arrival, BatchLog, History, ServiceRow};
+use traces_model::history::{Arrival, BatchLog, DividedRow, History, ServiceRow};
 use traces_model::keys::small;
 use traces_model::scale::priority_of;
 use traces_model::submissions::{Run, Submission, Submissions, job_of_alike, push_folded};
@@ -90,6 +90,7 @@ pub(super) struct Maker<'a> {
     requested_us: Vec<(u64, u64)>,
     services: BTreeSet<u64>,
     service_rows: Vec<ServiceRow>,
+    divided_rows: Vec<DividedRow>,
     extra_columns: ExtraRows,
     /// For each job of several rows that follows others, the last of its rows that does.
     followers: BTreeMap<u64, usize>,
@@ -131,6 +132,7 @@ impl<'a> Maker<'a> {
             requested_us: Vec::new(),
             services: BTreeSet::new(),
             service_rows: Vec::new(),
+            divided_rows: Vec::new(),
             extra_columns: std::mem::take(&mut jobs.extra_columns),
             followers: of_services.filter(is_follower).map(|row| (table.id(row), row)).collect(),
             places: Vec::new(),
@@ -164,8 +166,13 @@ impl<'a> Maker<'a> {
             || all().any(|row| row.is_component)
             || others.is_empty() && is_gang(&first, Part::count_all(&parts[0]));
         let mut tasks = JobTasks::default();
-        for (row, parts) in all().zip(parts) {
-            self.add_tasks(row, &parts, number, is_one, &mut tasks);
+        for (row, own) in all().zip(&parts) {
+            let Some(range) = self.add_tasks(row, own, number, is_one, &mut tasks) else {
+                continue;
+            };
+            // The components of a heterogeneous job share its id, and so its usage.
+            let of_components = row.is_component.then(|| parts.concat());
+            self.note_division(range, of_components.as_ref().unwrap_or(own));
         }
 
         let max_per_domain = Some(first.per_machine).filter(|&most| most > 0);
@@ -259,6 +266,8 @@ impl<'a> Maker<'a> {
         history.log.services = self.services.into();
         self.service_rows.sort_by_key(|row| row.tasks.first);
         history.log.service_rows = self.service_rows.into();
+        self.divided_rows.sort_unstable_by_key(|row| row.tasks.first);
+        history.log.divided_rows = self.divided_rows.into();
         history.log.extra_columns =
             self.extra_columns.finish(&jobs.rows, self.table.origin_us).into();
         Ok(history)
@@ -268,7 +277,22 @@ impl<'a> Maker<'a> {
         self.table.shapes.rooms.get(row).expect("only rows with a room are kept")
     }
 
-    /// Adds the tasks of a row, which is divided into these parts, to those of its job. Equal tasks become one if it `folds`.
+    /// Notes the tasks of a row if each task that the table states has become several parts.
+    fn note_division(&mut self, tasks: TaskRange, parts: &[Part]) {
+        let part_count = Part::count_all(parts);
+        if part_count > 1 {
+            let whole = span::limit(Part::sum(parts), true);
+            self.divided_rows.push(DividedRow {
+                tasks,
+                part_count,
+                milli_cpu: whole.cpu.0,
+                bytes: whole.ram.0,
+            });
+        }
+    }
+
+    /// Adds the tasks of a row, which is divided into these parts, to those of its job, and returns their range.
+    /// Equal tasks become one if it `folds`.
     fn add_tasks(
         &mut self,
         row: &JobRow,
@@ -276,7 +300,7 @@ impl<'a> Maker<'a> {
         number: u64,
         folds: bool,
         tasks: &mut JobTasks,
-    ) {
+    ) -> Option<TaskRange> {
         let count_before = tasks.count;
         let mut sizes = Vec::new();
         for &Part { count, each } in parts {
@@ -292,12 +316,13 @@ impl<'a> Maker<'a> {
 
         let of = submission(row, number, self.table.origin_us);
         let first_task = self.submissions.add_folds(sizes.into_iter(), row.priority, of);
-        if let count @ 1.. = tasks.count - count_before {
-            let first = self.submissions.key(first_task);
-            self.extra_columns.set_first_task(row, first);
+        let count = tasks.count - count_before;
+        let range =
+            (count > 0).then(|| TaskRange { first: self.submissions.key(first_task), count });
+        if let Some(tasks) = range {
+            self.extra_columns.set_first_task(row, tasks.first);
             if row.service > 0 && !row.is_component {
                 self.new_services.insert(number);
-                let tasks = TaskRange { first, count };
                 self.service_rows
                     .extend(self.has_ids.then(|| ServiceRow { id: row.name.clone(), tasks }));
             }
@@ -309,6 +334,7 @@ impl<'a> Maker<'a> {
             tasks.count += most - row.tasks;
             self.submissions.add_spare_tasks(most - row.tasks);
         }
+        range
     }
 }
 
