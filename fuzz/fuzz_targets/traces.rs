@@ -57,7 +57,7 @@ fn check_side_tables(folder: &str, source: &str, read: ReadOptions) {
     check(read_carbon(&path, None, &history, &options));
     check(read_spot_supply(&path, &history, &options));
     check(traces::speeds::read_with(&path, &mut Default::default(), &options.table));
-    check(read_usage(std::slice::from_ref(&path), &mut history, None, &options.table));
+    check(read_usage(std::slice::from_ref(&path), &mut history, None, &options.table, traces::internal::Sizes::USUAL));
 }
 
 fn check<T>(read: Result<T, TraceError>) {

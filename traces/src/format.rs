@@ -78,14 +78,23 @@ impl<'a> Reader<'a> {
 
     /// Reads a file, and hashes it.
     pub(crate) fn read(&mut self, path: &Path) -> Result<InputFile, TraceError> {
-        let file = self.read_table(path)?;
+        Ok(self.take(InputFile::read(path)?))
+    }
+
+    /// Does the same for a file that is only opened as [`Records`](traces_tables::records::Records), and may stay on disk.
+    pub(crate) fn read_rows(&mut self, path: &Path) -> Result<InputFile, TraceError> {
+        Ok(self.take(InputFile::read_table(path)?))
+    }
+
+    fn take(&mut self, file: InputFile) -> InputFile {
+        self.hash.add(file.name(), &file);
         file.choice().into_iter().for_each(|note| self.examiner.tell(&file.label, note));
-        Ok(file)
+        file
     }
 
     /// Does the same for a [`Table`](traces_tables::mapped::Table), which chooses its sheet itself.
     pub(crate) fn read_table(&mut self, path: &Path) -> Result<InputFile, TraceError> {
-        let file = InputFile::read(path)?;
+        let file = InputFile::read_table(path)?;
         self.hash.add(file.name(), &file);
         Ok(file)
     }

@@ -20,6 +20,9 @@ const STRETCH_BYTES_A_TASK: u64 = 1000;
 /// Less than the bytes that the lists of a job table's reader take for a row, also if the rows are on disk.
 const INDEX_BYTES_A_ROW: u64 = 24;
 
+/// The bytes of a sample of usage, and of the step that is made of it.
+const BYTES_A_SAMPLE: u64 = 56;
+
 /// Less memory than this is not worth a look at the cgroups.
 const UNCHECKED_BYTES: u64 = 8 << 20;
 
@@ -45,6 +48,8 @@ pub enum Held<'a> {
     Whole(Option<&'a str>),
     /// They stand for the rows of a table that is being read.
     Rows,
+    /// They stand for the samples of usage that are sorted at a time.
+    Samples,
 }
 
 /// The memory that one limit leaves.
@@ -62,6 +67,7 @@ impl Need<'_> {
             Held::Alive => STRETCH_BYTES_A_TASK,
             Held::Whole(_) => HISTORY_BYTES_A_TASK + REPLAY_BYTES_A_TASK,
             Held::Rows => INDEX_BYTES_A_ROW,
+            Held::Samples => BYTES_A_SAMPLE,
         };
         Need { task_count, bytes_a_task, of, replay_count: 1 }
     }
@@ -98,6 +104,10 @@ impl Need<'_> {
             Held::Rows => {
                 (format!("its {task_count} rows"), "another tool, into a file with fewer rows")
             }
+            Held::Samples => (
+                format!("the {task_count} samples that are sorted at a time"),
+                "another tool, into fewer samples for each job",
+            ),
         };
         let (replays, threads) = match replay_count {
             0 | 1 => (String::new(), ""),
@@ -105,7 +115,7 @@ impl Need<'_> {
         };
         let cause = match self.of {
             Held::Whole(Some(cause)) => format!("; {cause} needs the whole trace in memory"),
-            Held::Whole(None) | Held::Alive | Held::Rows => String::new(),
+            Held::Whole(None) | Held::Alive | Held::Rows | Held::Samples => String::new(),
         };
         format!(
             "{tasks}{replays} need more memory than there is: at least {} MiB more, and {limit}; {threads}cut the trace with {cuts}{cause}",

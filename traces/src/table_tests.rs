@@ -159,8 +159,20 @@ impl Sample {
                 (format!("{rows:?}"), Some(remarks))
             }
             "usage." => {
-                read_usage(&[path], &mut history, None, &options.table)?;
-                (format!("{:?}", history.usage.as_ref().unwrap().curve(history.lives[0].key)), None)
+                read_usage(
+                    &[path],
+                    &mut history,
+                    None,
+                    &options.table,
+                    crate::stream::Sizes::USUAL,
+                )?;
+                (
+                    format!(
+                        "{:?}",
+                        history.usage.as_ref().unwrap().curve(history.lives[0].key).steps()
+                    ),
+                    None,
+                )
             }
             _ => (history.log.origin_us.to_string(), None),
         };

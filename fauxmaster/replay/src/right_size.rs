@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use traces_model::history::History;
 use traces_model::usage::Usage;
-use traces_model::usage::curves::{UsagePeriod, UsageStep, usage_periods};
+use traces_model::usage::curves::{Curve, UsagePeriod, usage_periods};
 
 use crate::tally::CpuAndMemory;
 use crate::usage::WINDOW_US;
@@ -43,7 +43,7 @@ struct Recommendation {
 /// A curve with the time of its first measurement.
 struct Measurements<'u> {
     from_us: u64,
-    steps: &'u [UsageStep],
+    curve: Curve<'u>,
 }
 
 /// Changes the requests, and returns the number of tasks that keep theirs because their service has no past.
@@ -101,10 +101,12 @@ fn measurements_by_job<'u>(
 ) -> BTreeMap<u64, Vec<Measurements<'u>>> {
     let mut jobs: BTreeMap<u64, Vec<Measurements<'u>>> = BTreeMap::new();
     for life in history.lives.iter().filter(|life| life.key == original(life.key)) {
-        let steps = usage.curve(life.key);
+        let curve = usage.curve(life.key);
         let curves = jobs.entry(life.key.job).or_default();
-        if !steps.is_empty() && curves.last().is_none_or(|last| !std::ptr::eq(last.steps, steps)) {
-            curves.push(Measurements { from_us: usage.measured_from_us(life.key), steps });
+        if curve.begin_us().is_some()
+            && curves.last().is_none_or(|last| !last.curve.is_shared_with(curve))
+        {
+            curves.push(Measurements { from_us: usage.measured_from_us(life.key), curve });
         }
     }
     for curves in jobs.values_mut() {
@@ -120,14 +122,11 @@ fn recommend(
 ) -> Option<Recommendation> {
     let begun = &curves[..curves.partition_point(|curve| curve.from_us < now_us)];
     let mut periods = Vec::new();
-    for Measurements { from_us, steps } in begun.iter().rev().take(CURVES_MAX) {
+    for Measurements { from_us, curve } in begun.iter().rev().take(CURVES_MAX) {
         // The last row of a single task says nothing about the service long after that task.
-        let end_us = if curves.len() > 1 { steps.last()?.time_us + WINDOW_US } else { u64::MAX };
-        periods.extend(usage_periods(
-            steps,
-            now_us.saturating_sub(PAST_US).max(*from_us),
-            now_us.min(end_us),
-        ));
+        let end_us = if curves.len() > 1 { curve.last_us()? + WINDOW_US } else { u64::MAX };
+        let span_us = now_us.saturating_sub(PAST_US).max(*from_us)..now_us.min(end_us);
+        periods.extend(usage_periods(&curve.around(&span_us), span_us.start, span_us.end));
     }
 
     let peak_bytes = periods.iter().map(|period| period.bytes).max()?;

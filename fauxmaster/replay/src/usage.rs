@@ -134,14 +134,14 @@ pub(crate) fn cpu_demand_at_most(history: &History) -> Option<u128> {
     let tasks: Vec<usize> = (0..history.lives.len()).collect();
     let mut demand = 0;
     for replicas in
-        tasks.chunk_by(|&a, &b| spans_us[a] == spans_us[b] && std::ptr::eq(curve(a), curve(b)))
+        tasks.chunk_by(|&a, &b| spans_us[a] == spans_us[b] && curve(a).is_shared_with(curve(b)))
     {
         let span_us = &spans_us[replicas[0]];
-        let steps = curve(replicas[0]);
+        let steps = curve(replicas[0]).around(span_us);
         if steps.first()?.time_us > span_us.start {
             return None;
         }
-        let periods = usage_periods(steps, span_us.start, span_us.end);
+        let periods = usage_periods(&steps, span_us.start, span_us.end);
         let of_one: u128 = periods
             .map(|period| u128::from(period.milli_cpu) * u128::from(period.duration_us))
             .sum();
@@ -157,7 +157,7 @@ pub fn tasks_without_usage(history: &History, usage: &Usage) -> Vec<cell::TaskId
     let lives = history.lives.iter().zip(history.unhindered_us());
     for ((id, ..), (life, (arrival_us, _))) in history.cell.tasks().zip(lives) {
         let curve = usage.curve(crate::what_if::original(life.key));
-        if life.has_run && arrival_us < curve.first().map_or(u64::MAX, |step| step.time_us) {
+        if life.has_run && arrival_us < curve.begin_us().unwrap_or(u64::MAX) {
             tasks.push(id);
         }
     }

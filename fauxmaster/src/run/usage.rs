@@ -7,7 +7,7 @@ use replay::internal::{HarmLimits, right_size, tasks_without_usage};
 use replay::steady::Steady;
 use traces::ReadOptions;
 use traces::history::HistoryOptions;
-use traces::internal::size_with_usage;
+use traces::internal::{Sizes, size_with_usage};
 use warnings::Warning;
 
 use super::Run;
@@ -89,9 +89,9 @@ impl Run {
     }
 
     /// Adds the table of `--usage` to a workload that was just read.
-    pub(super) fn add_usage(&self, mut work: Work) -> anyhow::Result<Work> {
+    pub(super) fn add_usage(&self, mut work: Work, sizes: Sizes) -> anyhow::Result<Work> {
         if !self.usage_files().is_empty() {
-            work.read_usage(self.usage_files(), &self.table_options()).context("--usage")?;
+            work.read_usage(self.usage_files(), &self.table_options(), sizes).context("--usage")?;
         } else if work.recording.usage.is_none() && !self.history_options().reads_usage {
             self.add_unasked_usage(&mut work);
         }

@@ -63,6 +63,8 @@ impl Run {
 
     fn read_as(&self, form: MachineForm, holding: Holding) -> anyhow::Result<Work> {
         let (options, of) = (ReadOptions { lenient: self.lenient }, self.history_options());
+        // Usage can stay on disk even if the jobs cannot.
+        let sizes = holding.sizes();
         let holding = self
             .option_that_needs_all_jobs()
             .map_or(holding, |option| Holding::Whole(Some(option)));
@@ -71,7 +73,7 @@ impl Run {
             return Work::read_as(&self.trace_name, options, of, MachineForm::Pooled, holding);
         }
         let work = Work::read_as(&self.trace_name, options, of, form, holding)?;
-        let mut work = self.add_usage(self.add_speeds(work)?)?;
+        let mut work = self.add_usage(self.add_speeds(work)?, sizes)?;
         work.warnings.extend(take_doubts(&mut work.recording));
         Ok(work)
     }

@@ -10,7 +10,7 @@ use traces::TraceError;
 use traces::history::History;
 use traces::internal::progress::{Step, Total};
 use traces::internal::{
-    Held, LargeRequest, Need, Piece, REPLAY_BYTES_A_TASK, Recording, Stream, Stretcher,
+    Held, LargeRequest, Need, Piece, REPLAY_BYTES_A_TASK, Recording, Sizes, Stream, Stretcher,
     TableOptions, read_usage,
 };
 
@@ -90,13 +90,14 @@ impl Work {
         visited.expect(READABLE);
     }
 
-    /// Replaces the usage by a table of curves, which stays in memory.
+    /// Replaces the usage by a table of curves, which stays on disk if it is long.
     pub(crate) fn read_usage(
         &mut self,
         paths: &[String],
         options: &TableOptions,
+        sizes: Sizes,
     ) -> Result<(), TraceError> {
-        read_usage(paths, &mut self.recording, self.stream.as_deref(), options)
+        read_usage(paths, &mut self.recording, self.stream.as_deref(), options, sizes)
     }
 
     /// Lets each stretch have what these policies may read.

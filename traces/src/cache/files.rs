@@ -85,9 +85,14 @@ impl Files {
 
     /// Reads what [`Files::add_plain`] has added.
     pub(crate) fn read_plain(&self, Block(range): &Block) -> Result<Vec<u8>, TraceError> {
+        self.read_range(range.clone())
+    }
+
+    /// Reads any bytes of a file to which only [`Files::add_plain`] has added.
+    pub(crate) fn read_range(&self, range: Range<u64>) -> Result<Vec<u8>, TraceError> {
         let mut bytes =
             vec![0; usize::try_from(range.end - range.start).expect("it was in memory")];
-        let read = Part { files: self, left: range.clone() }.read_exact(&mut bytes);
+        let read = Part { files: self, left: range }.read_exact(&mut bytes);
         read.map(|()| bytes).map_err(|error| on_disk(&error))
     }
 

@@ -15,7 +15,7 @@ use crate::jobs::DATE_US_MIN;
 const DAY_US: u64 = 86_400_000_000;
 
 /// A time without rows is a gap if it is more than so many of the series' usual steps.
-const GAP_STEP_COUNT: u64 = 5;
+pub(crate) const GAP_STEP_COUNT: u64 = 5;
 
 /// The times of a series and of a trace, both on the series' own clock.
 pub(super) struct Coverage {

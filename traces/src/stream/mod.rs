@@ -76,7 +76,8 @@ impl Holding {
     }
 
     /// Returns the sizes by which a reader decides whether a trace is long.
-    pub(crate) const fn sizes(self) -> Sizes {
+    #[must_use]
+    pub const fn sizes(self) -> Sizes {
         match self {
             Self::Whole(_) => Sizes::USUAL,
             Self::Streamed(sizes) => sizes,

@@ -1,26 +1,34 @@
 //! Gives each task the curve that follows from its samples and its request.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::history::{DividedRow, History};
-use traces_model::usage::curves::{Curves, TaskRange, UsageStep};
+use traces_model::usage::curves::{Assignment, Curves, TaskRange, UsageStep, without_repeats};
 use traces_tables::mapped::mapping::whole_amount;
+use traces_tables::progress::{Step, Total};
 
 use super::comparison::Comparison;
+use super::pages;
+use super::sample_store::Measured;
 use super::samples::{Amount, Resource, Sample};
 use super::subjects::{Subject, Subjects, Tasks, each_history};
-use crate::stream::Stream;
+use crate::stream::{Sizes, Stream, USAGE_ROWS_A_TASK};
 
 /// All that decides a curve. Tasks with equal recipes share one curve.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Recipe {
     /// The subjects whose samples count, each from its first sample on.
-    subjects: Vec<Subject>,
-    /// Zero if no sample depends on the request.
-    size: Size,
+    subjects: Box<[Subject]>,
+    /// `None` if it is zero, or if no sample depends on the request.
+    size: Option<Box<Size>>,
+}
+
+struct Assigned {
+    tasks: TaskRange,
+    recipe: Recipe,
 }
 
 /// The request of a task, and that of the task that its job table states. They differ for a part of a divided task.
@@ -70,137 +78,150 @@ impl Size {
     }
 }
 
-/// The samples of all subjects.
-struct Measured<'a> {
-    samples: &'a BTreeMap<Subject, Vec<Sample>>,
-    /// The subjects whose usage is the same under any request.
-    absolute: BTreeSet<Subject>,
+/// A workload and its samples.
+pub(super) struct Assigner<'a> {
+    pub subjects: &'a Subjects,
+    pub measured: &'a Measured,
+    pub history: &'a History,
+    pub stream: Option<&'a Stream>,
 }
 
-impl<'a> Measured<'a> {
-    fn new(samples: &'a BTreeMap<Subject, Vec<Sample>>) -> Self {
-        let is_absolute = |samples: &[Sample]| {
-            let is_no_share = |amount: Amount| amount.is_absolute() || amount.is_missing();
-            Resource::ALL.into_iter().all(|resource| {
-                samples[0].amount(resource).is_absolute()
-                    && samples.iter().all(|sample| is_no_share(sample.amount(resource)))
-            })
-        };
-        let absolute = samples.iter().filter(|(_, samples)| is_absolute(samples));
-        Self { samples, absolute: absolute.map(|(&subject, _)| subject).collect() }
+impl Assigner<'_> {
+    /// Returns the curves of all tasks that have samples, and tells how they compare with the jobs. `name` stands for the
+    /// files.
+    pub(super) fn curves(
+        &self,
+        sizes: Sizes,
+        name: &str,
+        examiner: &mut Examiner,
+    ) -> Result<Curves, TraceError> {
+        let mut comparison = Comparison::new(self.history);
+        let assigned = without_overlaps(self.recipes(&mut comparison)?);
+        let by_recipe = || assigned.chunk_by(|a, b| a.recipe == b.recipe);
+        let subjects = by_recipe().flat_map(|same| &same[0].recipe.subjects);
+        let step_count: u64 =
+            subjects.map(|subject| self.measured.series[subject].sample_count).sum();
+        let is_long = step_count > sizes.whole_task_count.saturating_mul(USAGE_ROWS_A_TASK);
+
+        let mut writer = is_long.then(pages::Writer::default);
+        let mut curves = Curves::default();
+        let mut assignments = Vec::new();
+        let step = Step::begin("assigning the usage", Total::Known(assigned.len() as u64));
+        for (curve, same) in by_recipe().enumerate() {
+            let Recipe { subjects, size } = &same[0].recipe;
+            let steps = steps(
+                &self.measured.samples_of(subjects)?,
+                size.as_deref().copied().unwrap_or_default(),
+            );
+            comparison.add_peaks(self.subjects.name(subjects[0]), &steps);
+            let ranges = same.iter().map(|assigned| assigned.tasks);
+            match &mut writer {
+                Some(writer) => {
+                    writer.add(&without_repeats(steps))?;
+                    assignments.extend(ranges.map(|tasks| Assignment { tasks, curve }));
+                }
+                None => curves.add(steps, &Vec::from_iter(ranges)),
+            }
+            step.add(same.len() as u64);
+        }
+        comparison.notes().into_iter().for_each(|note| examiner.tell(name, note));
+        Ok(match writer {
+            Some(writer) => Curves::stored(Arc::new(writer.finish()?), assignments),
+            None => curves,
+        })
+    }
+
+    /// Returns the recipes of all tasks that have samples, and adds all tasks to the comparison.
+    fn recipes(&self, comparison: &mut Comparison<'_>) -> Result<Vec<Assigned>, TraceError> {
+        let log = &self.history.log;
+        let mut assigned: Vec<Assigned> = Vec::new();
+        // The samples of the last recipe in `assigned`.
+        let mut samples = Cow::Borrowed(&[][..]);
+        each_history(self.history, self.stream, |piece, all| {
+            let spans_us = piece.unhindered_us();
+            for tasks in all {
+                let size = Size::of(&tasks, log.divided_row_of(tasks.range.first));
+                let (arrival_us, end_us) = spans_us[tasks.number as usize];
+                let Some(recipe) = self.recipe(&tasks, size) else {
+                    comparison.add(&tasks, arrival_us..end_us, size, None);
+                    continue;
+                };
+                if assigned.last().is_none_or(|last| last.recipe.subjects != recipe.subjects) {
+                    samples = self.measured.samples_of(&recipe.subjects)?;
+                }
+                comparison.add(
+                    &tasks,
+                    arrival_us..end_us,
+                    size,
+                    Some((&recipe.subjects, &samples)),
+                );
+
+                match assigned.last_mut() {
+                    Some(last)
+                        if last.recipe == recipe
+                            && last.tasks.is_followed_by(tasks.range.first) =>
+                    {
+                        last.tasks.count += tasks.range.count;
+                    }
+                    _ => assigned.push(Assigned { tasks: tasks.range, recipe }),
+                }
+            }
+            Ok(())
+        })?;
+
+        // The rows of a service that lie outside a window are still its past.
+        for &(tasks, row) in self.subjects.tasks_of_rows() {
+            if self.is_absolute(row) && log.divided_row_of(tasks.first).is_none() {
+                assigned.push(Assigned {
+                    tasks,
+                    recipe: Recipe { subjects: [row].into(), size: None },
+                });
+            }
+        }
+        Ok(assigned)
+    }
+
+    fn is_absolute(&self, subject: Subject) -> bool {
+        self.measured.series.get(&subject).is_some_and(|series| series.is_absolute)
     }
 
     /// Returns the recipe of some tasks. The samples of a pod or a row come before those of its job.
-    fn recipe(&self, subjects: &Subjects, tasks: &Tasks<'_>, size: Size) -> Option<Recipe> {
-        let is_measured = |subject: &Subject| self.samples.contains_key(subject);
+    fn recipe(&self, tasks: &Tasks<'_>, size: Size) -> Option<Recipe> {
+        let is_measured = |subject: &Subject| self.measured.series.contains_key(subject);
         let mut own: Vec<Subject> =
-            subjects.of_task(tasks.range.first).iter().copied().filter(is_measured).collect();
+            self.subjects.of_task(tasks.range.first).iter().copied().filter(is_measured).collect();
         if own.is_empty() {
-            own.push(subjects.job(tasks.job_name).filter(is_measured)?);
+            own.push(self.subjects.job(tasks.job_name).filter(is_measured)?);
         }
         let needs_size =
-            size.whole.is_some() || !own.iter().all(|subject| self.absolute.contains(subject));
-        Some(Recipe { subjects: own, size: if needs_size { size } else { Size::default() } })
-    }
-
-    /// Returns the samples of subjects that take over from each other.
-    fn samples_of(&self, subjects: &[Subject]) -> Cow<'a, [Sample]> {
-        if let [only] = subjects {
-            return Cow::Borrowed(&self.samples[only]);
-        }
-        let mut all: Vec<Sample> = Vec::new();
-        for samples in subjects.iter().map(|subject| &self.samples[subject]) {
-            all.truncate(all.partition_point(|sample| sample.time_us < samples[0].time_us));
-            all.extend(samples);
-        }
-        Cow::Owned(all)
+            size.whole.is_some() || !own.iter().all(|&subject| self.is_absolute(subject));
+        let size = (needs_size && size != Size::default()).then(|| Box::new(size));
+        Some(Recipe { subjects: own.into(), size })
     }
 }
 
-/// Returns the curves of all tasks that have samples, and tells how they compare with the jobs. `name` stands for the files.
-pub(super) fn curves(
-    subjects: &Subjects,
-    samples: &BTreeMap<Subject, Vec<Sample>>,
-    history: &History,
-    stream: Option<&Stream>,
-    name: &str,
-    examiner: &mut Examiner,
-) -> Result<Curves, TraceError> {
-    let measured = Measured::new(samples);
-    let mut comparison = Comparison::new(history);
-    let mut assigned: Vec<(TaskRange, Recipe)> = Vec::new();
-    each_history(history, stream, &mut |piece, all| {
-        let spans_us = piece.unhindered_us();
-        for tasks in all {
-            let size = Size::of(&tasks, history.log.divided_row_of(tasks.range.first));
-            let recipe = measured.recipe(subjects, &tasks, size);
-            let (arrival_us, end_us) = spans_us[tasks.number as usize];
-            let own = recipe
-                .as_ref()
-                .map(|recipe| (&recipe.subjects[..], measured.samples_of(&recipe.subjects)));
-            comparison.add(
-                &tasks,
-                arrival_us..end_us,
-                size,
-                own.as_ref().map(|(subjects, samples)| (*subjects, &**samples)),
-            );
-
-            let Some(recipe) = recipe else { continue };
-            match assigned.last_mut() {
-                Some((last, same)) if *same == recipe && last.is_followed_by(tasks.range.first) => {
-                    last.count += tasks.range.count;
-                }
-                _ => assigned.push((tasks.range, recipe)),
-            }
-        }
-    })?;
-
-    // The rows of a service that lie outside a window are still its past.
-    let past_rows =
-        subjects.tasks_of_rows().iter().filter(|(_, row)| measured.absolute.contains(row));
-    let past_rows =
-        past_rows.filter(|(tasks, _)| history.log.divided_row_of(tasks.first).is_none());
-    assigned.extend(
-        past_rows
-            .map(|&(tasks, row)| (tasks, Recipe { subjects: vec![row], size: Size::default() })),
-    );
-
-    let mut curves = Curves::default();
-    for (recipe, ranges) in by_recipe(assigned) {
-        let steps = steps(&measured.samples_of(&recipe.subjects), recipe.size);
-        comparison.add_peaks(subjects.name(recipe.subjects[0]), &steps);
-        curves.add(steps, &ranges);
-    }
-    comparison.notes().into_iter().for_each(|note| examiner.tell(name, note));
-    Ok(curves)
-}
-
-/// Returns ranges that do not overlap. Of the versions of a task, the first one counts.
-fn by_recipe(mut assigned: Vec<(TaskRange, Recipe)>) -> BTreeMap<Recipe, Vec<TaskRange>> {
-    assigned.sort_by_key(|(tasks, _)| tasks.first);
-    let mut ranges: BTreeMap<Recipe, Vec<TaskRange>> = BTreeMap::new();
-    for of_job in assigned.chunk_by(|(a, _), (b, _)| a.first.job == b.first.job) {
-        let (first, recipe) = &of_job[0];
+/// Returns ranges that do not overlap, sorted by their recipes. Of the versions of a task, the first one counts.
+fn without_overlaps(mut assigned: Vec<Assigned>) -> Vec<Assigned> {
+    assigned.sort_by_key(|assigned| assigned.tasks.first);
+    for of_job in assigned.chunk_by_mut(|a, b| a.tasks.first.job == b.tasks.first.job) {
+        let Assigned { tasks, recipe } = &of_job[0];
         // The range of a whole job also has the tasks that a replay adds.
         if matches!(recipe.subjects[..], [Subject::Job(_)])
-            && of_job.iter().all(|(_, other)| other == recipe)
+            && of_job.iter().all(|other| other.recipe == *recipe)
         {
-            ranges.entry(recipe.clone()).or_default().push(TaskRange::whole_job(first.first.job));
-            continue;
+            of_job[0].tasks = TaskRange::whole_job(tasks.first.job);
         }
         let mut next_index = 0;
-        for (tasks, recipe) in of_job {
+        for Assigned { tasks, .. } in of_job {
             let end = tasks.first.index.saturating_add(tasks.count);
-            let mut rest = *tasks;
-            rest.first.index = tasks.first.index.max(next_index);
-            rest.count = end.saturating_sub(rest.first.index);
-            if rest.count > 0 {
-                ranges.entry(recipe.clone()).or_default().push(rest);
-                next_index = end;
-            }
+            tasks.first.index = tasks.first.index.max(next_index);
+            tasks.count = end.saturating_sub(tasks.first.index);
+            next_index = next_index.max(end);
         }
     }
-    ranges
+    assigned.retain(|assigned| assigned.tasks.count > 0);
+    assigned.sort_unstable_by(|a, b| a.recipe.cmp(&b.recipe));
+    assigned
 }
 
 /// Makes a step of each sample. A missing amount keeps its last value, and the last sample before time 0 holds at that time.

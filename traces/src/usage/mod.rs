@@ -5,14 +5,18 @@
 //! names of metrics and files.
 //!
 //! The second stage, `assignment`, gives each task its curve, and `comparison` checks the curves against the jobs.
+//!
+//! A long table stays on disk: `sample_store` has its samples while it is read, and `pages` its curves during a replay.
 
 mod assignment;
 mod comparison;
 mod inspection;
 mod layout;
 mod metrics;
+mod pages;
 mod prometheus;
 mod rows;
+mod sample_store;
 mod samples;
 mod subjects;
 pub(crate) mod table;

@@ -11,6 +11,8 @@ use traces_tables::input::InputFile;
 use traces_tables::records::parse_json;
 use traces_tables::rows::{Rows, Value};
 
+use crate::memory::{Held, Need};
+
 /// The column of the values.
 pub(super) const VALUE: &str = "value";
 
@@ -70,6 +72,9 @@ pub(super) fn is_answer(file: &InputFile) -> bool {
         r#"{"data":{"result"#,
         r#"[{"metric":{"#,
     ];
+    if file.is_long_table() {
+        return false;
+    }
     let start = start_of(file);
     STARTS.iter().any(|known| start.starts_with(known.as_bytes()))
 }
@@ -77,6 +82,8 @@ pub(super) fn is_answer(file: &InputFile) -> bool {
 /// Opens a file for which [`is_answer`] holds.
 pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, TraceError> {
     let unreadable = |problem| TraceError::Unreadable { file: file.label.to_string(), problem };
+    let point_count = memchr::memchr_iter(b'[', &file.text()?.bytes).count();
+    Need::of_new(point_count as u64, Held::Rows).check(&file.label)?;
     let mut series: Vec<Series> = if start_of(file).starts_with(b"[") {
         parse_json(file)?
     } else {
@@ -148,7 +155,7 @@ impl Rows for Table {
         self.current as u64 + 1
     }
 
-    fn may_contain(&self, _text: &str) -> bool {
+    fn may_contain(&self, _texts: &[String]) -> bool {
         false
     }
 }

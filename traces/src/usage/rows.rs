@@ -18,7 +18,8 @@ use super::layout::{
     TIME, field_of,
 };
 use super::prometheus::VALUE;
-use super::samples::{Amount, Containers, Origin, Resource, Sample, join_equal_times};
+use super::sample_store::Sorter;
+use super::samples::{Amount, Contradiction, Origin, Resource, Sample, join_equal_times};
 use super::subjects::{SeveralNamespaces, Subject, Subjects};
 use crate::jobs::DATE_US_MIN;
 
@@ -40,25 +41,48 @@ pub(super) struct Context<'a> {
     pub origin_us: u64,
     /// The position of the file among all files.
     pub file: u32,
+    /// The most samples that stay in memory.
+    pub held_count_max: u64,
 }
 
-/// Returns the samples of a file. Those of one container are sorted, and have different times.
+/// Adds the samples of a file to those of `all` files. Those of one container are sorted, and have different times.
 pub(super) fn read(
     file: &InputFile,
     layout: &Layout,
     context: &Context<'_>,
+    all: &mut Sorter,
     examiner: &mut Examiner,
-) -> Result<BTreeMap<Subject, Containers>, TraceError> {
-    with_date_order(examiner, |order, examiner| {
+) -> Result<(), TraceError> {
+    let (samples, order) = with_date_order(examiner, |order, examiner| {
         layout.with_table(file, order, |mut table| {
             table.check_required().map_err(|error| with_advice_about_step(error, &table))?;
             let mut reader = Reader::new(&mut table, layout, context, examiner)?;
             table.for_each(examiner, |records, mapping, examiner| {
                 reader.add_row(Row { records, mapping }, examiner)
             })?;
-            reader.finish(&table, examiner)
+            Ok((reader.finish(&table, examiner), order))
         })
-    })
+    })?;
+
+    let mut contradictions: BTreeMap<Subject, Vec<Contradiction>> = BTreeMap::new();
+    samples.drain(&file.label, |subject, mut containers| {
+        let own: Vec<Contradiction> = containers.values_mut().flat_map(join_equal_times).collect();
+        contradictions.extend((!own.is_empty()).then_some((subject, own)));
+        containers.iter().try_for_each(|(container, samples)| all.add(subject, container, samples))
+    })?;
+    if contradictions.is_empty() {
+        return Ok(());
+    }
+    let conflicts = contradictions.into_iter().flat_map(|(subject, own)| {
+        let name = quoted(context.subjects.name(subject));
+        own.into_iter().map(move |Contradiction { earlier, later }| Conflict {
+            line: later.line.into(),
+            earlier_line: earlier.line.into(),
+            field: TIME,
+            problem: format!("{name} has another usage at the same time"),
+        })
+    });
+    layout.with_table(file, order, |table| table.refuse_conflicts(conflicts, examiner))
 }
 
 fn with_advice_about_step(mut error: TraceError, table: &Table<'_>) -> TraceError {
@@ -127,7 +151,7 @@ struct Reader<'a> {
     columns: Vec<MappedColumn<'a>>,
     /// The position of the layout's column of metrics.
     metric_column: Option<usize>,
-    samples: BTreeMap<Subject, Containers>,
+    samples: Sorter,
     /// In a file without times, the number of rows so far by their subject and container.
     row_counts: BTreeMap<(Option<Subject>, String), u64>,
     /// The first and the last time as they are written.
@@ -186,7 +210,7 @@ impl<'a> Reader<'a> {
             context,
             columns,
             metric_column,
-            samples: BTreeMap::new(),
+            samples: Sorter::new(context.held_count_max),
             row_counts: BTreeMap::new(),
             first_us: u64::MAX,
             last_us: 0,
@@ -234,7 +258,7 @@ impl<'a> Reader<'a> {
                 memory: sample.memory.or(constant_memory),
                 ..sample
             };
-            self.keep(row, subject, &of.container, sample, examiner);
+            self.keep(row, subject, &of.container, sample, examiner)?;
         }
         Ok(())
     }
@@ -291,8 +315,7 @@ impl<'a> Reader<'a> {
         if !sample.cpu.is_missing() {
             self.doubt_percentage(row, CPU, examiner);
         }
-        self.keep(row, subject, &container, sample, examiner);
-        Ok(())
+        self.keep(row, subject, &container, sample, examiner)
     }
 
     fn subject(&self, row: Row<'_>) -> Result<Option<Subject>, TraceError> {
@@ -377,46 +400,24 @@ impl<'a> Reader<'a> {
         container: &str,
         sample: Sample,
         examiner: &mut Examiner,
-    ) {
+    ) -> Result<(), TraceError> {
         if sample.cpu.is_missing() && sample.memory.is_missing() {
-            return;
+            return Ok(());
         }
         if sample.time_us < 0 {
             let time = || row.mapping.value(row.records, TIME).quoted();
             examiner.remark(FindingKind::ClippedValue, EARLY, &row.records.place(), time);
         }
-        let containers = self.samples.entry(subject).or_default();
-        match containers.get_mut(container) {
-            Some(samples) => samples.push(sample),
-            None => drop(containers.insert(container.into(), vec![sample])),
-        }
+        self.samples.add(subject, container, &[sample])
     }
 
-    fn finish(
-        mut self,
-        table: &Table<'_>,
-        examiner: &mut Examiner,
-    ) -> Result<BTreeMap<Subject, Containers>, TraceError> {
+    fn finish(self, table: &Table<'_>, examiner: &mut Examiner) -> Sorter {
         let has_day_numbers =
             look_like_day_numbers(self.first_us, self.last_us) && !table.mapping.has(STEP);
         if let Some(advice) = table.advice_about_day_numbers(TIME).filter(|_| has_day_numbers) {
             examiner.tell_once(&table.records.file.label, advice);
         }
-
-        let mut conflicts = Vec::new();
-        for (&subject, containers) in &mut self.samples {
-            let name = quoted(self.context.subjects.name(subject));
-            for contradiction in containers.values_mut().flat_map(join_equal_times) {
-                conflicts.push(Conflict {
-                    line: contradiction.later.line.into(),
-                    earlier_line: contradiction.earlier.line.into(),
-                    field: TIME,
-                    problem: format!("{name} has another usage at the same time"),
-                });
-            }
-        }
-        table.refuse_conflicts(conflicts, examiner)?;
-        Ok(self.samples)
+        self.samples
     }
 }
 

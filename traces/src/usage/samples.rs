@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use cell::Resources;
+use serde::{Deserialize, Serialize};
 use traces_tables::mapped::mapping::whole_amount;
+
+use crate::series::clock::GAP_STEP_COUNT;
 
 /// The fewest intervals that show a series to be sampled regularly.
 const REGULAR_INTERVAL_COUNT_MIN: usize = 3;
@@ -38,7 +41,7 @@ impl Resource {
 /// A measured amount: missing, in millicores or bytes, or in millionths of the request.
 ///
 /// A table has tens of millions of these, so they are one number: NaN, a positive number, or a negative one.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Amount(f64);
 
 impl Amount {
@@ -81,7 +84,7 @@ impl Amount {
 }
 
 /// Where a sample was read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Origin {
     /// The position of the file among all files.
     pub file: u32,
@@ -89,7 +92,7 @@ pub(super) struct Origin {
 }
 
 /// What one subject or container uses from a time on. At least one amount is there.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Sample {
     /// The time on the trace's clock, which is negative before that clock begins.
     pub time_us: i64,
@@ -175,7 +178,9 @@ pub(super) fn covered_periods(samples: &[Sample], resource: Resource) -> Vec<Ran
     let times_us = times_us(samples, resource);
     let regular_us = regular_interval_us(&times_us);
     let last_interval_us = regular_us.or_else(|| intervals_us(&times_us).max()).unwrap_or(i64::MAX);
-    let is_without_gap = |a: &i64, b: &i64| regular_us.is_none_or(|usual| b - a <= 5 * usual);
+    let is_without_gap = |a: &i64, b: &i64| {
+        regular_us.is_none_or(|usual| b - a <= GAP_STEP_COUNT.cast_signed() * usual)
+    };
     let period = |run: &[i64]| run[0]..run[run.len() - 1].saturating_add(last_interval_us);
     times_us.chunk_by(is_without_gap).map(period).collect()
 }

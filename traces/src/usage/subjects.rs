@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cell::{Job, Resources};
+use serde::{Deserialize, Serialize};
 use traces_model::error::TraceError;
 use traces_model::history::{History, Life, TaskNumber};
 use traces_model::keys::TaskKey;
@@ -11,11 +12,18 @@ use traces_model::usage::curves::TaskRange;
 use crate::stream::Stream;
 
 /// What samples are about, as a position in one of the lists of [`Subjects`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Subject {
     Job(usize),
     ServiceRow(usize),
     Pod(usize),
+}
+
+impl Subject {
+    pub(super) const fn position(self) -> usize {
+        let (Self::Job(position) | Self::ServiceRow(position) | Self::Pod(position)) = self;
+        position
+    }
 }
 
 /// The error for a name that pods of several namespaces have.
@@ -53,18 +61,14 @@ pub(super) struct Tasks<'a> {
 pub(super) fn each_history(
     history: &History,
     stream: Option<&Stream>,
-    visit: &mut dyn FnMut(&History, &mut dyn Iterator<Item = Tasks<'_>>),
+    mut visit: impl FnMut(&History, &mut dyn Iterator<Item = Tasks<'_>>) -> Result<(), TraceError>,
 ) -> Result<(), TraceError> {
-    let Some(stream) = stream else {
-        visit(history, &mut tasks_of(history, |_| 1));
-        return Ok(());
-    };
+    let Some(stream) = stream else { return visit(history, &mut tasks_of(history, |_| 1)) };
     stream.each_piece(history, &mut |piece| {
         visit(
             &piece.history,
             &mut tasks_of(&piece.history, |number| piece.folds[number as usize].count),
-        );
-        Ok(())
+        )
     })
 }
 
@@ -106,7 +110,7 @@ impl Subjects {
         let rows = &history.log.service_rows;
         let mut jobs: Vec<Box<str>> = Vec::new();
         let mut names_of_services: BTreeMap<u64, Box<str>> = BTreeMap::new();
-        each_history(history, stream, &mut |_, all| {
+        each_history(history, stream, |_, all| {
             for Tasks { job_name, range, .. } in all {
                 if jobs.last().is_none_or(|last| **last != *job_name) {
                     jobs.push(job_name.into());
@@ -115,6 +119,7 @@ impl Subjects {
                     names_of_services.entry(range.first.job).or_insert_with(|| job_name.into());
                 }
             }
+            Ok(())
         })?;
 
         let mut subjects = Self {

@@ -12,18 +12,21 @@ use traces_model::place::Place;
 use traces_model::usage::Usage;
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::{Choice, TableOptions};
+use traces_tables::progress::Step;
 use warnings::Note;
 
+use super::assignment::Assigner;
 use super::layout::{Layout, SCHEMA};
 use super::metrics::resource_of_file;
+use super::rows;
+use super::sample_store::{Measured, Sorter};
 use super::samples::{Containers, Origin, Resource, Sample, add_up, join_equal_times};
 use super::subjects::{Subject, Subjects};
-use super::{assignment, rows};
 use crate::jobs::read::table_files;
-use crate::stream::Stream;
+use crate::stream::{Sizes, Stream};
 
 /// Reads files or folders of usage, which replace the usage of a history and become a part of its hash.
-/// `stream` has the jobs of a long history.
+/// `stream` has the jobs of a long history, and `sizes` decide whether the usage stays on disk.
 ///
 /// # Errors
 /// If a file cannot be read, a value is wrong, two rows disagree, or no row is about a task of the history.
@@ -32,6 +35,7 @@ pub fn read_usage(
     history: &mut History,
     stream: Option<&Stream>,
     options: &TableOptions,
+    sizes: Sizes,
 ) -> Result<(), TraceError> {
     let name = paths.join(", ");
     let choices = options.choices(&SCHEMA, &name)?;
@@ -42,19 +46,20 @@ pub fn read_usage(
         subjects: &subjects,
         origin_us: history.log.origin_us,
         labels: Vec::new(),
-        samples: BTreeMap::new(),
+        held_count_max: sizes.whole_task_count,
         hash: InputHash::default(),
     };
-    reading.add_files(
+    let samples = reading.read_files(
         &list_files(paths, &mut examiner)?,
         &choices,
         &history.sha256,
         &mut examiner,
     )?;
     let sha256 = std::mem::take(&mut reading.hash).finish();
-    let measured = reading.finish(&name, &mut examiner)?;
+    let measured = reading.finish(samples, &name, &mut examiner)?;
 
-    let curves = assignment::curves(&subjects, &measured, history, stream, &name, &mut examiner)?;
+    let assigner = Assigner { subjects: &subjects, measured: &measured, history, stream };
+    let curves = assigner.curves(sizes, &name, &mut examiner)?;
     history.sha256 = sha256;
     history.usage = Some(Usage::of_curves(curves).into());
     history.examine(|of_trace| of_trace.absorb(examiner));
@@ -84,23 +89,24 @@ struct Reading<'a> {
     origin_us: u64,
     /// The name of each file in messages.
     labels: Vec<Arc<str>>,
-    samples: BTreeMap<Subject, Containers>,
+    held_count_max: u64,
     hash: InputHash,
 }
 
 impl Reading<'_> {
-    fn add_files(
+    fn read_files(
         &mut self,
         paths: &[PathBuf],
         choices: &[Choice<'_>],
         trace_sha256: &str,
         examiner: &mut Examiner,
-    ) -> Result<(), TraceError> {
+    ) -> Result<Sorter, TraceError> {
+        let mut samples = Sorter::new(self.held_count_max);
         let is_one_of_several = paths.len() > 1;
         // For each choice whose column no file has had so far, the error about the first file.
         let mut unapplied: Option<BTreeMap<usize, TraceError>> = None;
-        for (number, path) in (0..).zip(paths) {
-            let file = InputFile::read(path)?;
+        for (number, path) in (0..).zip(Step::through("reading the usage", paths.iter())) {
+            let file = InputFile::read_table(path)?;
             let mut layout = Layout::of(&file, choices, self.subjects, is_one_of_several)?;
             let of_file = std::mem::take(&mut layout.unapplied_choices);
             unapplied
@@ -114,32 +120,29 @@ impl Reading<'_> {
             };
             self.hash.add(&hashed_name, &file);
             self.labels.push(Arc::clone(&file.label));
-            let context =
-                rows::Context { subjects: self.subjects, origin_us: self.origin_us, file: number };
+            let context = rows::Context {
+                subjects: self.subjects,
+                origin_us: self.origin_us,
+                file: number,
+                held_count_max: self.held_count_max,
+            };
             let mut findings = examiner.fresh();
-            let samples = rows::read(&file, &layout, &context, &mut findings)?;
+            rows::read(&file, &layout, &context, &mut samples, &mut findings)?;
             examiner.merge(findings);
-            for (subject, containers) in samples {
-                let all = self.samples.entry(subject).or_default();
-                for (container, mut samples) in containers {
-                    match all.get_mut(&container) {
-                        Some(earlier) => earlier.append(&mut samples),
-                        None => drop(all.insert(container, samples)),
-                    }
-                }
-            }
         }
-        unapplied.unwrap_or_default().into_values().next().map_or(Ok(()), Err)
+        unapplied.unwrap_or_default().into_values().next().map_or(Ok(samples), Err)
     }
 
     /// Joins the files, and adds up the containers of each subject.
     fn finish(
-        mut self,
+        &self,
+        all: Sorter,
         name: &str,
         examiner: &mut Examiner,
-    ) -> Result<BTreeMap<Subject, Vec<Sample>>, TraceError> {
-        let mut measured = BTreeMap::new();
-        for (subject, mut containers) in std::mem::take(&mut self.samples) {
+    ) -> Result<Measured, TraceError> {
+        let mut measured = Measured::new(self.held_count_max);
+        let mut unmeasured = Resource::ALL.to_vec();
+        all.drain(name, |subject, mut containers| {
             for samples in containers.values_mut() {
                 for conflict in join_equal_times(samples) {
                     let earlier = self.place(conflict.earlier);
@@ -154,9 +157,12 @@ impl Reading<'_> {
                         .field("time", problem)))?;
                 }
             }
-            measured.insert(subject, self.add_up(subject, containers, examiner)?);
-        }
-        if measured.is_empty() {
+            let samples = self.add_up(subject, containers, examiner)?;
+            unmeasured
+                .retain(|&resource| samples.iter().all(|sample| sample.amount(resource).is_missing()));
+            measured.add(subject, samples)
+        })?;
+        if measured.series.is_empty() {
             let problem = format!(
                 "no row has the id or the service of a job of the trace, such as {}{}",
                 quoted(self.subjects.example()),
@@ -166,11 +172,8 @@ impl Reading<'_> {
         }
 
         self.refuse_rows_within_services(&measured)?;
-        for resource in Resource::ALL {
-            if measured.values().flatten().all(|sample| sample.amount(resource).is_missing()) {
-                examiner
-                    .tell(name, Note::UnmeasuredResource { resource: resource.name().to_owned() });
-            }
+        for resource in unmeasured {
+            examiner.tell(name, Note::UnmeasuredResource { resource: resource.name().to_owned() });
         }
         Ok(measured)
     }
@@ -199,21 +202,16 @@ impl Reading<'_> {
         Ok(sum.samples)
     }
 
-    fn refuse_rows_within_services(
-        &self,
-        measured: &BTreeMap<Subject, Vec<Sample>>,
-    ) -> Result<(), TraceError> {
-        let first_origin = |samples: &[Sample]| samples.iter().map(|sample| sample.origin).min();
-        for (&subject, samples) in measured {
+    fn refuse_rows_within_services(&self, measured: &Measured) -> Result<(), TraceError> {
+        for (&subject, of_row) in &measured.series {
             let Some(service) = self.subjects.service_of_row(subject) else { continue };
-            let of_service = measured.get(&service).and_then(|samples| first_origin(samples));
-            if let Some((of_row, of_service)) = first_origin(samples).zip(of_service) {
+            if let Some(of_service) = measured.series.get(&service) {
                 let problem = format!(
                     "{} belongs to a service that has usage as a whole, in line {}",
                     quoted(self.subjects.name(subject)),
-                    of_service.line
+                    of_service.first_origin.line
                 );
-                return Err(self.place(of_row).field("id", problem));
+                return Err(self.place(of_row.first_origin).field("id", problem));
             }
         }
         Ok(())

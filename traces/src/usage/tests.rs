@@ -5,6 +5,7 @@ use warnings::Note;
 
 use super::table::read_usage;
 use crate::source::Source;
+use crate::stream::Sizes;
 use crate::testing::{STRICT, folder_with, message, notes};
 
 const JOBS: &str =
@@ -17,6 +18,7 @@ type Files<'a> = &'a [(&'a str, &'a str)];
 const BEGIN_S: u64 = 1_741_824_000;
 
 /// Reads a trace and its usage. All files but the one named `trace` are in one folder, or are the only file of usage.
+/// Usage that stays on disk has to give the same result.
 fn read_as(
     source: &str,
     trace: &str,
@@ -33,11 +35,18 @@ fn read_as(
         _ => of_usage.path().to_owned(),
     };
 
-    let mut history = crate::history(&source, STRICT, HistoryOptions::default()).unwrap();
+    let without_usage = crate::history(&source, STRICT, HistoryOptions::default()).unwrap();
     let options = Source::new(&source).table_options(STRICT);
-    read_usage(&[path.to_str().unwrap().to_owned()], &mut history, None, &options)
-        .map_err(|error| message(&error, of_usage.path()))?;
-    Ok(history)
+    let [in_memory, on_disk] = [Sizes::USUAL.whole_task_count, 0].map(|whole_task_count| {
+        let mut history = without_usage.clone();
+        let sizes = Sizes { whole_task_count, ..Sizes::USUAL };
+        read_usage(&[path.to_str().unwrap().to_owned()], &mut history, None, &options, sizes)
+            .map_err(|error| message(&error, of_usage.path()))?;
+        Ok::<_, String>(history)
+    });
+    let outcome = |history: &History| (history.usage.clone(), format!("{:?}", history.doctor));
+    assert_eq!(on_disk.as_ref().map(outcome), in_memory.as_ref().map(outcome));
+    in_memory
 }
 
 fn read_with(jobs: &str, files: &[(&str, &str)], columns: &str) -> Result<History, String> {
@@ -52,8 +61,8 @@ fn read(files: &[(&str, &str)], columns: &str) -> Result<History, String> {
 fn curves(history: &History) -> Vec<String> {
     let usage = history.usage.as_ref().unwrap();
     let curve = |key| {
-        let steps = usage.curve(key).iter();
-        let written = steps.map(|step| {
+        let steps = usage.curve(key).steps();
+        let written = steps.iter().map(|step| {
             format!("{}:{}/{}", step.time_us / 1_000_000, step.milli_cpu, step.bytes >> 20)
         });
         written.collect::<Vec<_>>().join(" ")

@@ -90,8 +90,8 @@ pub trait Rows {
         Vec::new()
     }
 
-    /// Whether a text may be part of the rows that follow.
-    fn may_contain(&self, _text: &str) -> bool {
+    /// Whether one of these texts may be part of the rows that follow.
+    fn may_contain(&self, _texts: &[String]) -> bool {
         true
     }
 

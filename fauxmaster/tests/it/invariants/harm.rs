@@ -22,8 +22,9 @@ fn whole(amount: f64) -> u64 {
 
 pub(super) fn of_attempts(attempts: &[AttemptRecord], history: &History, end_s: f64) -> CpuHarm {
     let usage = history.usage.as_ref().unwrap();
-    let curve_of = |key: TaskKey| usage.curve(TaskKey { job: original_job(key.job), ..key });
-    let curves: BTreeMap<(String, u32), &[UsageStep]> = (0..)
+    let curve_of =
+        |key: TaskKey| usage.curve(TaskKey { job: original_job(key.job), ..key }).steps();
+    let curves: BTreeMap<(String, u32), _> = (0..)
         .zip(&history.lives)
         .map(|(task, life)| ((job_id(history, task), life.key.index), curve_of(life.key)))
         .collect();
@@ -42,7 +43,7 @@ pub(super) fn of_attempts(attempts: &[AttemptRecord], history: &History, end_s: 
                 UsageStep { milli_cpu: whole(attempt.requested_cpu * 1e3), ..UsageStep::default() };
             let end = UsageStep { time_us: end_us, ..UsageStep::default() };
             let mut before = 0;
-            let curve = curves[&(attempt.job_id.clone(), attempt.task_index)];
+            let curve = &*curves[&(attempt.job_id.clone(), attempt.task_index)];
             for step in [&[request], curve, &[end]].concat() {
                 *changes.entry(step.time_us.clamp(start_us, end_us)).or_default() +=
                     i128::from(step.milli_cpu) - before;

@@ -2,6 +2,7 @@
 
 mod drawn;
 mod hooked;
+mod paged_usage;
 mod program;
 
 use std::path::Path;

@@ -99,6 +99,19 @@ fn lack_of_memory_or_of_a_temporary_folder_is_refused_with_advice() {
 }
 
 #[test]
+fn usage_that_is_longer_than_a_buffer_needs_the_temporary_folder() {
+    let lab = Lab::with_jobs(1, 1);
+    let rows = (0..70_000).map(|time| format!("j0,{time},0.5\n"));
+    let table = rows.fold("id,time,cpu\n".to_owned(), |table, row| table + &row);
+    fs::write(lab.0.path().join("usage.csv"), table).unwrap();
+    assert!(lab.run("", "--usage usage.csv").err.contains("use 50.0 %"));
+    assert_refused(
+        &lab.run("TMPDIR=$PWD/none", "--usage usage.csv --lenient"),
+        &["/none: cannot keep a long trace", "TMPDIR"],
+    );
+}
+
+#[test]
 fn a_checkpoint_of_a_trace_on_disk_resumes() {
     let lab = Lab::with_jobs(700, 100);
     // The replay fails only after its end, and so leaves the state of its first pause.

@@ -54,14 +54,15 @@ impl JobPeaks {
             return usage.windows_of_job(self.job, span_us).filter_map(mean).reduce(maximum);
         }
 
-        let peak_of =
-            |&curve: &usize| peak_of_curve(usage.curves.numbered(curve), span_us, &self.cursor);
+        let peak_of = |&curve: &usize| {
+            peak_of_curve(&usage.curves.numbered(curve).around(span_us), span_us, &self.cursor)
+        };
         if let [only] = &self.curves[..] {
             return peak_of(only);
         }
         let begun = self
             .curves
-            .partition_point(|&curve| usage.curves.numbered(curve)[0].time_us < span_us.end);
+            .partition_point(|&curve| usage.curves.numbered(curve).begin_us() < Some(span_us.end));
         let peaks = self.curves[..begun].iter().rev().take(8 * CURVES_MAX).filter_map(peak_of);
         // A replica that uses nothing at all has ended.
         mean(peaks.filter(|peak| peak.milli_cpu > 0 || peak.bytes > 0).take(CURVES_MAX))

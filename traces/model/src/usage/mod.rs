@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::keys::{TaskKey, TimeUs};
 use crate::scale;
-use crate::usage::curves::{Curves, TaskRange, UsageStep, summarize};
+use crate::usage::curves::{Curve, Curves, TaskRange, UsageStep, summarize};
 
 /// Duration of the windows in which the trace measures usage.
 pub const WINDOW_US: TimeUs = 300_000_000;
@@ -158,7 +158,7 @@ impl Usage {
     /// Returns the usage of a task by ascending time, which is empty if the task has no rows. This is unstable.
     #[doc(hidden)]
     #[must_use]
-    pub fn curve(&self, task: TaskKey) -> &[UsageStep] {
+    pub fn curve(&self, task: TaskKey) -> Curve<'_> {
         if self.has_curves() {
             return self.curves.of(task);
         }
@@ -174,8 +174,11 @@ impl Usage {
             .windows
             .get(&0)
             .is_some_and(|tasks| tasks.binary_search_by_key(&task, |(task, _)| *task).is_ok());
-        let first = usize::from(!self.has_curves() && !is_in_first_window);
-        self.curve(task).get(first).map_or(u64::MAX, |step| step.time_us)
+        let curve = self.curve(task);
+        if self.has_curves() || is_in_first_window {
+            return curve.begin_us().unwrap_or(u64::MAX);
+        }
+        curve.steps().get(1).map_or(u64::MAX, |step| step.time_us)
     }
 
     /// Iterates over the windows that begin within a span of time, each with the measurements of a job's tasks.
@@ -217,7 +220,7 @@ impl Usage {
     #[must_use]
     pub fn cores(&self, task: TaskKey, time: TimeUs) -> Option<(f64, TimeUs)> {
         if self.has_curves() {
-            let curve = self.curves.of(task);
+            let curve = self.curves.of(task).around(&(time..time.saturating_add(1)));
             let next = curve.partition_point(|step| step.time_us <= time);
             let until_us = curve.get(next).map_or(u64::MAX, |step| step.time_us);
             return Some((curve[..next].last()?.milli_cpu as f64 / 1e3, until_us));

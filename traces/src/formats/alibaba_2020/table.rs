@@ -29,7 +29,7 @@ impl Table {
         reader: &mut Reader<'_>,
         folder: &Path,
     ) -> Result<Option<InputFile>, TraceError> {
-        self.find(folder)?.map(|path| reader.read(&path)).transpose()
+        self.find(folder)?.map(|path| reader.read_rows(&path)).transpose()
     }
 
     /// Prefers an unpacked table to its archive.

@@ -510,12 +510,9 @@ impl Rows for Dump<'_> {
         }
     }
 
-    fn may_contain(&self, text: &str) -> bool {
-        memchr::memmem::find(
-            self.text.get(self.next..).unwrap_or_default().as_bytes(),
-            text.as_bytes(),
-        )
-        .is_some()
+    fn may_contain(&self, texts: &[String]) -> bool {
+        let rest = self.text.get(self.next..).unwrap_or_default().as_bytes();
+        texts.iter().any(|text| memchr::memmem::find(rest, text.as_bytes()).is_some())
     }
 
     fn length_bound(&self) -> usize {

@@ -15,6 +15,7 @@ use flate2::read::{GzDecoder, MultiGzDecoder};
 use traces_model::error::{TraceError, one_line};
 use warnings::Note;
 
+use super::long_text::LongText;
 use super::packing::Packing;
 use super::{foreign, label, tar_archive, unreadable, watch, workbook};
 use crate::progress::{Step, Total};
@@ -40,7 +41,9 @@ const STANDARD_INPUT: &str = "standard input";
 pub struct InputFile {
     /// Name of the file in messages: the path as given.
     pub label: Arc<str>,
+    /// Empty if the text is `long`.
     bytes: Cow<'static, [u8]>,
+    long: Option<LongText>,
 }
 
 /// A file's text: unpacked, and converted to UTF-8 if the file shows its encoding.
@@ -55,12 +58,12 @@ pub struct Text<'a> {
 impl InputFile {
     /// Creates a file from bytes that are compiled into the program.
     pub fn embedded(label: &str, bytes: &'static [u8]) -> Self {
-        Self { label: label.into(), bytes: Cow::Borrowed(bytes) }
+        Self { label: label.into(), bytes: Cow::Borrowed(bytes), long: None }
     }
 
     /// Creates a file from bytes in memory.
     pub fn of(label: &str, bytes: &[u8]) -> Self {
-        Self { label: one_line(label).into(), bytes: Cow::Owned(bytes.to_vec()) }
+        Self { label: one_line(label).into(), bytes: Cow::Owned(bytes.to_vec()), long: None }
     }
 
     /// Reads a whole file; `-` is standard input.
@@ -68,6 +71,25 @@ impl InputFile {
         let file = Self::read_unwatched(path);
         watch::note_content(path, file.as_ref().ok().map(Self::bytes));
         file
+    }
+
+    /// Does the same, but leaves a long table in its file, from which [`Records`](crate::records::Records) reads the rows.
+    pub fn read_table(path: &Path) -> Result<Self, TraceError> {
+        let long = (path != Path::new("-")).then(|| LongText::survey(path, BYTES_MAX)).flatten();
+        if long.is_none() {
+            return Self::read(path);
+        }
+        watch::note(path, watch::Aspect::Content);
+        Ok(Self { label: label(path).into(), bytes: Cow::Borrowed(&[]), long })
+    }
+
+    /// Whether the file is a long table of text, whose [whole text](InputFile::text) would have to be loaded first.
+    pub const fn is_long_table(&self) -> bool {
+        self.long.is_some()
+    }
+
+    pub(crate) const fn long_text(&self) -> Option<&LongText> {
+        self.long.as_ref()
     }
 
     fn read_unwatched(path: &Path) -> Result<Self, TraceError> {
@@ -79,7 +101,7 @@ impl InputFile {
                 &mut bytes,
             );
             read.map_err(|error| unreadable(Path::new(STANDARD_INPUT), &error))?;
-            return Ok(Self { label: STANDARD_INPUT.into(), bytes: Cow::Owned(bytes) });
+            return Ok(Self { label: STANDARD_INPUT.into(), bytes: Cow::Owned(bytes), long: None });
         }
         let mut bytes = Vec::new();
         let read = File::open(path).and_then(|file| {
@@ -91,7 +113,7 @@ impl InputFile {
             read_to_end(Counted::of(file, &label(path), Some(length)), BYTES_MAX, &mut bytes)
         });
         read.map_err(|error| unreadable(path, &error))?;
-        Ok(Self { label: label(path).into(), bytes: Cow::Owned(bytes) })
+        Ok(Self { label: label(path).into(), bytes: Cow::Owned(bytes), long: None })
     }
 
     /// Returns the file's name without its folder.
@@ -99,7 +121,7 @@ impl InputFile {
         self.label.rsplit('/').next().unwrap_or(&self.label)
     }
 
-    /// Returns the bytes as stored.
+    /// Returns the bytes as stored, unless the file is a long table.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
@@ -131,6 +153,10 @@ impl InputFile {
     /// # Errors
     /// If the file has a format that this crate does not read.
     pub fn text(&self) -> Result<Text<'_>, TraceError> {
+        if let Some(long) = &self.long {
+            let bytes = long.whole().map_err(|error| unreadable(long.path(), &error))?;
+            return Ok(Text { bytes: bytes.into(), broken_off: None });
+        }
         let (mut bytes, mut broken_off) = self.unpacked();
         if let Some(file) = tar_archive::only_file(&bytes) {
             if file.end > bytes.len() {

@@ -1,8 +1,11 @@
 //! A hash over all input files.
 
+use std::io::{self, BufRead};
+
 use sha2::{Digest, Sha256};
 
 use super::InputFile;
+use super::long_text::LongText;
 
 /// SHA-256 over the input files: for each file its name, a zero byte, its length (64 bits,
 /// little-endian) and its bytes as stored. Names do not include the folder, so that a copy
@@ -15,8 +18,23 @@ impl InputHash {
     pub fn add(&mut self, name: &str, file: &InputFile) {
         self.0.update(name.as_bytes());
         self.0.update([0]);
-        self.0.update((file.bytes().len() as u64).to_le_bytes());
-        self.0.update(file.bytes());
+        let Some(long) = file.long_text() else {
+            self.0.update((file.bytes().len() as u64).to_le_bytes());
+            return self.0.update(file.bytes());
+        };
+        self.0.update(long.stored_length().to_le_bytes());
+        // The reader of the rows reports a file that has become unreadable. Its hash then matches that of no whole file.
+        let _ = self.add_stored(long);
+    }
+
+    fn add_stored(&mut self, long: &LongText) -> io::Result<()> {
+        let mut stored = long.stored()?;
+        while let bytes @ [_, ..] = stored.fill_buf()? {
+            self.0.update(bytes);
+            let count = bytes.len();
+            stored.consume(count);
+        }
+        Ok(())
     }
 
     /// Returns the hash in hexadecimal.

@@ -7,6 +7,7 @@ mod file;
 mod foreign;
 mod hash;
 mod listing;
+pub(crate) mod long_text;
 mod packing;
 pub mod scope;
 mod tar_archive;

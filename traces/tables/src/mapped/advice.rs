@@ -298,7 +298,7 @@ impl Table<'_> {
     /// region, that is an error even for a lenient reader. Otherwise they are wrong rows.
     pub fn refuse_conflicts(
         &self,
-        conflicts: Vec<Conflict>,
+        conflicts: impl IntoIterator<Item = Conflict>,
         examiner: &mut Examiner,
     ) -> Result<(), TraceError> {
         let error = |conflict: &Conflict, advice: &str| {
@@ -309,12 +309,13 @@ impl Table<'_> {
                 format!("{}, in line {}{advice}", conflict.problem, conflict.earlier_line),
             )
         };
-        if let Some(first) = conflicts.first()
+        let mut conflicts = conflicts.into_iter().peekable();
+        if let Some(first) = conflicts.peek()
             && let Some(advice) = self.advice_to_choose([first.earlier_line, first.line])
         {
             return Err(error(first, &format!("; {advice}")));
         }
-        conflicts.into_iter().try_for_each(|conflict| {
+        conflicts.try_for_each(|conflict| {
             examiner
                 .skip_if_lenient::<()>(Err(error(&conflict, "; --lenient keeps the earlier row")))
                 .map(drop)

@@ -49,10 +49,10 @@ pub(super) struct Totals {
 impl Totals {
     /// Returns `None` if no valid row can be one of totals, which saves a long table the work.
     pub(super) fn new(schema: &Schema, records: &Records<'_>, mapping: &Mapping) -> Option<Self> {
-        let may_have = |word: &&str| {
-            records.rows.may_contain(&word[1..]) || records.rows.may_contain(&word.to_uppercase())
-        };
-        (schema.is_inventory || CLEAR_WORDS.iter().any(may_have)).then_some(())?;
+        let spellings =
+            CLEAR_WORDS.iter().flat_map(|word| [word[1..].to_owned(), word.to_uppercase()]);
+        (schema.is_inventory || records.rows.may_contain(&Vec::from_iter(spellings)))
+            .then_some(())?;
         let fields = schema.summed.iter().filter(|&&field| mapping.column(field).is_some());
         Some(Self {
             sums: fields.map(|&field| Sum { field, plain: 0.0, weighted: 0.0 }).collect(),

@@ -43,7 +43,9 @@ impl<'a> Records<'a> {
     /// Opens a file as the kind of table that its first bytes tell.
     pub fn open(file: &'a InputFile, layout: &Layout<'_>) -> Result<Self, TraceError> {
         let unreadable = |problem| TraceError::Unreadable { file: file.label.to_string(), problem };
-        let rows: Box<dyn Rows> = if let Some(bytes) = file.parquet()? {
+        let rows: Box<dyn Rows> = if let Some(long) = file.long_text() {
+            Box::new(AnyTable::open_long(file, long, layout)?)
+        } else if let Some(bytes) = file.parquet()? {
             #[cfg(feature = "parquet")]
             {
                 Box::new(parquet::Parquet::open(file, bytes)?)

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 
-use traces_model::error::{TraceError, quoted};
+use traces_model::error::{TraceError, one_line, quoted};
 use traces_model::examiner::{Examiner, Tally};
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
@@ -12,6 +12,7 @@ use traces_model::place::Place;
 use super::notation::{Notation, Signs, grouped_fraction};
 use super::record::{BLANKS, Record};
 use super::{HEADER_LINE_MAX, value};
+use crate::input::long_text::{LongText, PIECE_BYTES, Pieces};
 use crate::input::{InputFile, Text};
 use crate::rows::{FIELD_BYTES_MAX, KNOWN_NAME_BYTES_MAX, Layout, Rows, Value, plain, too_long};
 
@@ -28,7 +29,11 @@ fn is_number(field: &[u8]) -> bool {
 
 pub(crate) struct AnyTable<'a> {
     file: &'a InputFile,
+    /// The whole text, or the part of a long one that is being read.
     text: Cow<'a, [u8]>,
+    /// What follows `text`, and the length of what came before it.
+    rest: Option<Pieces>,
+    dropped_length: usize,
     broken_off: Option<String>,
     line_end: u8,
     next: usize,
@@ -54,6 +59,27 @@ impl<'a> AnyTable<'a> {
         text: Text<'a>,
         layout: &Layout<'_>,
     ) -> Result<Self, TraceError> {
+        Self::begin(file, text, None, layout)
+    }
+
+    /// Does the same for a table that stays in its file.
+    pub(crate) fn open_long(
+        file: &'a InputFile,
+        long: &LongText,
+        layout: &Layout<'_>,
+    ) -> Result<Self, TraceError> {
+        let mut first = Vec::new();
+        let rest = long.pieces().and_then(|mut rest| rest.append_to(&mut first).map(|_| rest));
+        let broken_off = rest.as_ref().err().map(|error| one_line(&error.to_string()));
+        Self::begin(file, Text { bytes: first.into(), broken_off }, rest.ok(), layout)
+    }
+
+    fn begin(
+        file: &'a InputFile,
+        text: Text<'a>,
+        rest: Option<Pieces>,
+        layout: &Layout<'_>,
+    ) -> Result<Self, TraceError> {
         let Text { bytes: mut text, broken_off } = text;
         if str::from_utf8(&text).is_err() {
             // Excel on Windows saves so.
@@ -64,6 +90,8 @@ impl<'a> AnyTable<'a> {
         let mut table = Self {
             file,
             text,
+            rest,
+            dropped_length: 0,
             broken_off,
             line_end,
             next: 0,
@@ -246,9 +274,41 @@ impl<'a> AnyTable<'a> {
         Ok(true)
     }
 
+    /// Extends the text, so that the ranges of its lines stay valid.
+    fn append_piece(&mut self) {
+        let Some(mut rest) = self.rest.take() else { return };
+        match rest.append_to(self.text.to_mut()) {
+            Ok(has_more) => self.rest = has_more.then_some(rest),
+            Err(error) => self.broken_off = Some(one_line(&error.to_string())),
+        }
+    }
+
+    /// Forgets the rows of a long table that have been read.
+    fn drop_read_lines(&mut self) {
+        if self.rest.is_some() && (PIECE_BYTES..=self.text.len()).contains(&self.next) {
+            self.text.to_mut().drain(..self.next);
+            self.dropped_length += std::mem::take(&mut self.next);
+        }
+    }
+
+    fn notation(&self) -> Notation {
+        let delimiter = self.record.delimiter();
+        let Some(long) = self.file.long_text() else { return Notation::of(&self.text, delimiter) };
+        let mut notation = Notation::default();
+        // Reading the rows meets the same error.
+        let _ = long.any_piece(0, &mut |piece| {
+            notation.add_lines(piece, delimiter);
+            false
+        });
+        notation
+    }
+
     /// Returns the next line that is not blank. The last line of a damaged file may be incomplete.
     fn next_line(&mut self) -> Option<Range<usize>> {
         loop {
+            if self.rest.is_some() && self.next >= self.text.len() {
+                self.append_piece();
+            }
             let rest = self.text.get(self.next..).filter(|rest| !rest.is_empty())?;
             let end = memchr::memchr(self.line_end, rest);
             self.last_line += 1;
@@ -282,7 +342,8 @@ impl<'a> AnyTable<'a> {
 
 impl Rows for AnyTable<'_> {
     fn bytes_read(&self) -> Option<std::ops::Range<usize>> {
-        Some(self.next..self.text.len())
+        let length = self.file.long_text().and_then(|long| usize::try_from(long.length()).ok());
+        Some(self.dropped_length + self.next..length.unwrap_or(self.text.len()))
     }
 
     fn names(&self) -> &[String] {
@@ -293,6 +354,7 @@ impl Rows for AnyTable<'_> {
         let label = &self.file.label;
         let file = || label.to_string();
         loop {
+            self.drop_read_lines();
             let Some(line) = self.next_line() else {
                 let problem = format!("damaged, or ends early: {}", self.broken_off.take()?);
                 let line = self.last_line.max(1);
@@ -330,9 +392,16 @@ impl Rows for AnyTable<'_> {
         fields.map(|field| String::from_utf8_lossy(field).into_owned()).collect()
     }
 
-    fn may_contain(&self, text: &str) -> bool {
-        memchr::memmem::find(self.text.get(self.next..).unwrap_or_default(), text.as_bytes())
-            .is_some()
+    fn may_contain(&self, texts: &[String]) -> bool {
+        let mut has_any = |lines: &[u8]| {
+            texts.iter().any(|text| memchr::memmem::find(lines, text.as_bytes()).is_some())
+        };
+        match self.file.long_text() {
+            Some(long) => {
+                long.any_piece(self.dropped_length + self.next, &mut has_any).unwrap_or(true)
+            }
+            None => has_any(self.text.get(self.next..).unwrap_or_default()),
+        }
     }
 
     fn length_bound(&self) -> usize {
@@ -354,7 +423,7 @@ impl Rows for AnyTable<'_> {
         let delimiter = self.record.delimiter();
         if b";\t".contains(&delimiter) && text.contains([',', '.']) {
             let count = |at: usize| self.signs.borrow_mut()[at].add(self.line, || quoted(text));
-            match self.notation.get_or_init(|| Notation::of(&self.text, delimiter)).signs(text) {
+            match self.notation.get_or_init(|| self.notation()).signs(text) {
                 Some(Signs::Thousands(number)) => {
                     count(0);
                     return Some(number);

@@ -57,6 +57,11 @@ pub(super) fn grouped_fraction(text: &str) -> Option<f64> {
 impl Notation {
     pub(super) fn of(text: &[u8], delimiter: u8) -> Self {
         let mut notation = Self::default();
+        notation.add_lines(text, delimiter);
+        notation
+    }
+
+    pub(super) fn add_lines(&mut self, text: &[u8], delimiter: u8) {
         for field in text.split(|it| [delimiter, b'\n', b'\r', b'"'].contains(it)) {
             let field = without_currency(field.trim_ascii());
             let Some(at) = field.iter().rposition(|it| b",.".contains(it)) else { continue };
@@ -66,11 +71,9 @@ impl Notation {
                 && (is_digits(whole) || is_grouped(whole, other))
                 && !is_grouped(field, sign)
             {
-                *(if sign == b',' { &mut notation.has_comma } else { &mut notation.has_point }) =
-                    true;
+                *(if sign == b',' { &mut self.has_comma } else { &mut self.has_point }) = true;
             }
         }
-        notation
     }
 
     /// Judges a number that may have groups of thousands; `None` if it has none.

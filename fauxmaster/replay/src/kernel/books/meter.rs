@@ -133,11 +133,8 @@ impl Reading {
             let key = original(kernel.setup.life(task).key);
             let measured = history.usage.as_ref().and_then(|usage| usage.cores(key, at_us));
             let (cores, until_us) = measured.unwrap_or_else(|| {
-                let first_step = history.usage.as_ref().and_then(|usage| usage.curve(key).first());
-                (
-                    kernel.tasks[task].load.milli_cpu as f64 / 1e3,
-                    first_step.map_or(u64::MAX, |step| step.time_us),
-                )
+                let begin_us = history.usage.as_ref().and_then(|usage| usage.curve(key).begin_us());
+                (kernel.tasks[task].load.milli_cpu as f64 / 1e3, begin_us.unwrap_or(u64::MAX))
             });
             milli_gpus += kernel.tasks[task].load.milli_gpu;
             micro_cores += (cores * 1e6).round() as u128;

@@ -123,11 +123,8 @@ impl Kernel<'_, '_> {
         let mut harm = Harm::default();
         for (machine, stays) in std::mem::take(&mut meter.stays) {
             for Stay { task, request, running_us } in stays {
-                machine_usage.add_task(
-                    running_us,
-                    meter.usage.curve(original(self.setup.life(task).key)),
-                    request,
-                );
+                let curve = meter.usage.curve(original(self.setup.life(task).key));
+                machine_usage.add_task(running_us.clone(), &curve.around(&running_us), request);
             }
             let capacity = &self.setup.history.cell.machine(machine).capacity;
             let counted = self.record.counted_windows.entry(machine.index()).or_default();
