@@ -21,7 +21,8 @@ trap 'rm -r "$work"' EXIT
 # The Rust programs are linked by rustc: in a package of their own, cargo would compile the libraries once more.
 crates=(cell scheduler traces replay fauxmaster experiments)
 cargo build --locked --lib "${crates[@]/#/--package=}"
-libraries=(-L "dependency=$built/deps")
+libraries=()
+for folder in "$built"/build/*/*/out; do libraries+=(-L "dependency=$folder"); done
 for crate in "${crates[@]}"; do libraries+=(--extern "$crate=$built/lib$crate.rlib"); done
 for program in "$released"/*/programs/*.rs; do
     echo "program ${program#"$released"/}"

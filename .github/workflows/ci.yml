@@ -14,7 +14,7 @@ concurrency:
 
 env:
   # The `rust-version` of Cargo.toml.
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   readme:
@@ -38,7 +38,7 @@ jobs:
     timeout-minutes: 150
     # The tests install Debian's packages and boot Debian's kernel. They need privileges for cgroups and mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # containerd cannot keep its overlay file systems on the container's own one, so /tmp is a volume.
       options: --init --privileged --cgroupns host --volume /tmp
     steps:

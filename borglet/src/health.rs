@@ -41,7 +41,7 @@ pub(crate) async fn watch(
     contained: Arc<Contained>,
     events: Events,
 ) -> Infallible {
-    let Some(container) = contained.record.task.container.clone() else { return pending().await };
+    let Some(container) = contained.record.task.container.clone() else { pending::<!>().await };
     let spec = container.health.clone().unwrap_or_default();
     let against = [(Check::StartUp, &spec.start_up), (Check::Ready, &spec.ready)];
     let against =

@@ -410,8 +410,8 @@ pub(crate) mod tests {
                 let is_whole = torn == end;
                 assert_eq!(found.records().len(), usize::from(is_whole), "{at} in {from}..{to}");
                 found.keep(record(2, "2")).unwrap();
-                let found = opened(&folder).records().into_iter().map(|it| it.task.incarnation.0);
-                assert_eq!(found.last(), Some(2));
+                let last = opened(&folder).records().last().map(|it| it.task.incarnation.0);
+                assert_eq!(last, Some(2));
             }
         }
     }

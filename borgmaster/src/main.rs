@@ -114,17 +114,14 @@ fn main() -> ExitCode {
     };
     if let Some(Command::Convert { data, to }) = args.command {
         return match convert::convert(&data, to) {
-            Ok(done) => say(&done),
+            Ok(done) => say(&done, ExitCode::SUCCESS),
             Err(error) => fail(&error, 1),
         };
     }
     if let Some(Command::Recover(recovery)) = &args.command {
         return match recover::recover(recovery) {
-            Ok(report) if recovery.yes => say(&report),
-            Ok(report) => {
-                say(&report);
-                ExitCode::from(BAD_INPUT)
-            }
+            Ok(report) if recovery.yes => say(&report, ExitCode::SUCCESS),
+            Ok(report) => say(&report, ExitCode::from(BAD_INPUT)),
             Err(error) => fail(&error, 1),
         };
     }
@@ -143,9 +140,9 @@ fn main() -> ExitCode {
 }
 
 #[allow(clippy::print_stdout, reason = "the result of a command")]
-fn say(done: &str) -> ExitCode {
+fn say(done: &str, code: ExitCode) -> ExitCode {
     println!("{done}");
-    ExitCode::SUCCESS
+    code
 }
 
 fn run(config: Config) -> anyhow::Result<Ending> {

@@ -65,6 +65,8 @@ mod released;
 mod resources;
 pub mod spec;
 
+use workspace_hack as _;
+
 pub use band::{Band, Priority};
 pub use cell::Cell;
 pub use constraint::{Attributes, Constraint, Predicate, Strength};

@@ -79,10 +79,7 @@ impl Method {
     }
 
     fn pairs<T: Element + Copy>(&self, view: &View<'_>, tasks: &[TaskId]) -> Vec<[T; 2]> {
-        self.ask(Source::Cell(view.snapshot), tasks)
-            .chunks_exact(2)
-            .map(|it| [it[0], it[1]])
-            .collect()
+        self.ask(Source::Cell(view.snapshot), tasks).as_chunks().0.to_vec()
     }
 }
 

@@ -252,7 +252,7 @@ def test_the_quick_build_replaces_the_programs_in_the_release_folder_only_if_it_
         return subprocess.run([SCRIPTS / "quick-build.sh", *options], capture_output=True, text=True)
 
     # Cargo links a release program to a file of its own, which has to stay as it is.
-    kept_by_cargo = target / "release/deps/greet-0123"
+    kept_by_cargo = target / "release/build/greet/0123/out/greet"
     kept_by_cargo.parent.mkdir(parents=True)
     kept_by_cargo.write_text("fully optimised")
     program.hardlink_to(kept_by_cargo)

@@ -9,6 +9,8 @@ pub mod number;
 pub mod output;
 pub mod table;
 
+use workspace_hack as _;
+
 pub use command_line::{Group, Layout, parse, try_parse};
 pub use number::{bytes, counted, grouped, percent};
 pub use output::{complain, json, note, run, run_with, say, usage_line, usage_problem};

@@ -14,8 +14,9 @@ fn output_of(command: &mut Command) -> String {
 #[test]
 fn packages_hold_programs_with_pages_completions_units_and_licences() {
     let test = std::env::current_exe().unwrap();
-    // Tests are one folder below programs.
-    let programs = test.ancestors().nth(2).unwrap();
+    // Tests are below the folder `build`, which is next to the programs.
+    let build = test.ancestors().find(|folder| folder.ends_with("build")).unwrap();
+    let programs = build.parent().unwrap();
     let are_built =
         ["optimizer", "borglet-init", "loadgen"].iter().all(|name| programs.join(name).exists());
     if !test_support::requires("all programs (test with --workspace)", are_built) {

@@ -43,7 +43,7 @@ const SILENT_MAX: Duration = Duration::from_secs(2);
 /// Serves a task's socket for as long as this future lives. A task that is no script has no socket.
 pub(crate) async fn serve(host: &Host, task: &Contained) -> Infallible {
     if super::settings(&task.record.task).is_none() {
-        return pending().await;
+        pending::<!>().await;
     }
     loop {
         let Err(error) = accept(host, task).await;

@@ -116,11 +116,10 @@ impl Stakes for LiveStakes {
             checkpoint_every_ms: interval_ms.and_then(NonZeroU64::new),
             eviction: Setback { discards_work, pause_ms: 0 },
             // The master moves a task by stopping it and starting it again. Its own limits say whether it may.
-            migration: Some(Setback {
+            migration: (!run.gang).then_some(Setback {
                 discards_work,
                 pause_ms: u64::from(run.grace_seconds) * 1000,
-            })
-            .filter(|_| !run.gang),
+            }),
             gang_min: match run.gang_min {
                 _ if !run.gang => 0,
                 Some(_) => job.gang_min_left(),

@@ -267,7 +267,6 @@ struct VerifyCommand {
 
 /// Runs the command of the command line. Policies that were added before
 /// ([`scheduler::own::add_policy`]) are known by their names.
-#[must_use]
 pub fn main() -> ExitCode {
     let _protection = user_files::Protection::begin();
     ::traces::internal::use_cache();

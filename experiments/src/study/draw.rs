@@ -441,7 +441,7 @@ impl Painter<'_> {
         let first = self.results.records(part.series[0].configurations[0]).next();
         let points = first.and_then(|it| it.curve(&part.metrics[0].name)).unwrap_or_default();
         let series = |(from, name, colour): (usize, &str, Colour)| {
-            let spans = points.chunks_exact(3).map(|job| (job[from], job[from + 1].0));
+            let spans = points.as_chunks::<3>().0.iter().map(|job| (job[from], job[from + 1].0));
             let spans = spans.filter(|((x, _), until)| from > 0 || x < until);
             let data =
                 spans.map(|((x, y), until)| Datum { x_error: Some([x, until]), ..Datum::at(x, y) });

@@ -296,7 +296,7 @@ fn run_from(
         What::Part(_) => unreachable!("a plan has configurations"),
     });
     // The computer that submits to Slurm is not there to do runs.
-    let lab = Some(&lab).filter(|_| !runner.delegates());
+    let lab = (!runner.delegates()).then_some(&lab);
     runner.pool.install(|| conclude(&plan, &store, &jobs, ran, status, host, lab))
 }
 

@@ -176,7 +176,7 @@ impl Record {
             .skip(3)
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
         let numbers: Vec<f64> = line.split(' ').map(|it| it.parse().ok()).collect::<Option<_>>()?;
-        Some(numbers.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect())
+        Some(numbers.as_chunks::<2>().0.iter().map(|pair| (pair[0], pair[1])).collect())
     }
 }
 

@@ -24,6 +24,8 @@ mod sample;
 mod vertical;
 mod vpa;
 
+use workspace_hack as _;
+
 pub use horizontal::{Behaviour, Scaler, Verdict};
 pub use pace::{Aged, Bounds, Held, Pace, Rule, Select, Step, Window, doubled, limit, steady};
 pub use peak_count::PeakCount;

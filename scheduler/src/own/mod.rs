@@ -22,7 +22,9 @@ use crate::score::RowScore;
 pub use crate::score::columns::Machines;
 pub use crate::score::judge::{Asked, Fitting, Judge, Scene, Stopped, Wanted};
 pub use crate::stage::{Event, EventKind, Move, Rental, Resize};
-pub use crate::state::view::{self, View};
+// In one list with `self`, rustdoc would name the module `self`.
+pub use crate::state::view;
+pub use crate::state::view::View;
 
 pub mod hooks {
     //! Hooks: each replaces one decision of a policy, and leaves the others to it.

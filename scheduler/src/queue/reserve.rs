@@ -230,7 +230,7 @@ impl Round<'_, '_, '_> {
         let mut count = 0;
         changes.chunk_by(|a, b| a.0 == b.0).find_map(|changes| {
             count += changes.iter().map(|it| it.1).sum::<i64>();
-            let from_ms = Some(changes[0].0).filter(|_| count >= largest.count)?;
+            let from_ms = (count >= largest.count).then_some(changes[0].0)?;
             let until_ms = self.end_ms(id, from_ms).unwrap_or(u64::MAX);
             let low = |(row, points): &(usize, Vec<(u64, Room)>)| {
                 let during = &points[points.partition_point(|it| it.0 <= from_ms) - 1..];

@@ -40,10 +40,12 @@ impl World {
         }
         let reached = self.oracle.state.index();
         let members = self.masters.values().filter_map(|master| master.replica.as_ref());
-        let members = members
+        let mut members = members
             .filter(|replica| replica.node().leads().is_some())
             .map(|replica| replica.node().members().clone());
-        let Some(members) = members.last() else { return Some("there is no leader".to_owned()) };
+        let Some(members) = members.next_back() else {
+            return Some("there is no leader".to_owned());
+        };
         for (id, master) in &self.masters {
             if !members.contains(*id) {
                 continue;

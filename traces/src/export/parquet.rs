@@ -138,7 +138,7 @@ fn write(
         }
         let mut column = group.next_column()?.expect("the schema has it");
         let (defined, repeated) =
-            (Some(&defined[..]), Some(&repeated[..]).filter(|_| about.max_rep_level() > 0));
+            (Some(&defined[..]), (about.max_rep_level() > 0).then_some(&repeated[..]));
         match about.physical_type() {
             Type::INT64 => column.typed::<Int64Type>().write_batch(&ints, defined, repeated),
             Type::FLOAT => column.typed::<FloatType>().write_batch(&floats, defined, repeated),

@@ -287,7 +287,7 @@ impl Rows for Log<'_> {
                     problem: format!("damaged, or ends early: {problem}"),
                 }));
             }
-            let bytes = Some(&rest[..end.unwrap_or(rest.len())]).filter(|_| !rest.is_empty())?;
+            let bytes = (!rest.is_empty()).then_some(&rest[..end.unwrap_or(rest.len())])?;
             self.next += bytes.len() + 1;
             let text: Cow<'_, str> = String::from_utf8_lossy(bytes.trim_ascii());
             match record(&text) {

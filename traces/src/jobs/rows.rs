@@ -57,8 +57,12 @@ impl JobRows {
         self.held.push(row);
         let held_max = if self.pages.is_empty() { HELD_MAX } else { PAGE_LENGTH };
         if self.held.len() >= held_max && self.failure.is_none() {
-            let pages =
-                self.held.chunks_exact(PAGE_LENGTH).map(|rows| write(&mut self.files, rows));
+            let pages = self
+                .held
+                .as_chunks::<PAGE_LENGTH>()
+                .0
+                .iter()
+                .map(|rows| write(&mut self.files, rows));
             match pages.collect::<Result<Vec<_>, _>>() {
                 Ok(pages) => {
                     self.held.drain(..pages.len() * PAGE_LENGTH);

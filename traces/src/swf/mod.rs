@@ -573,7 +573,6 @@ fn separator(line: &[u8]) -> Option<u8> {
     let is_plain = |word: &&[u8]| !word.contains(&b',') && !word.contains(&b';');
     let is_by_blanks = words.take(COLUMNS.len()).filter(is_plain).count() == COLUMNS.len();
     let field_count = |separator: u8| 1 + line.iter().filter(|byte| **byte == separator).count();
-    let sign =
-        [b',', b';'].into_iter().find(|&it| field_count(it) >= COLUMNS.len() && !is_by_blanks);
+    let sign = b",;".iter().copied().find(|&it| field_count(it) >= COLUMNS.len() && !is_by_blanks);
     sign.or((field_count(b'\t') == COLUMNS.len()).then_some(b'\t'))
 }

@@ -161,7 +161,7 @@ pub(super) fn all(
     }
     if questions.contains(&Question::Priorities) {
         let [plain, with_rule] = BORG_CONTROLS;
-        let borg = Some(with_rule).filter(|_| names.iter().all(|name| name != plain));
+        let borg = names.iter().all(|name| name != plain).then_some(with_rule);
         for name in borg.into_iter().chain([RANDOM_CONTROL, NEVER_CONTROL]) {
             add_to(Question::Priorities, Entrant::named(name, host)?, &mut all);
         }

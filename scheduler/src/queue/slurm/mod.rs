@@ -153,7 +153,7 @@ impl Discipline for Slurm {
     }
 
     fn restore(&mut self, saved: &[u64]) {
-        self.cycles_ms = saved.chunks_exact(2).map(|it| (it[0], it[1])).collect();
+        self.cycles_ms = saved.as_chunks::<2>().0.iter().map(|&pair| pair.into()).collect();
     }
 }
 

@@ -64,7 +64,7 @@ impl<'a> Deriver<'a> {
             let mut offer = self.node(of_type, listed, group, &peers);
             let parts = [
                 Some(&listed.machine.name),
-                Some(&offer.pool).filter(|_| has_several_pools),
+                has_several_pools.then_some(&offer.pool),
                 offer.node.labels.get(ZONE),
             ];
             let mut name =

@@ -86,10 +86,8 @@ impl Nodes {
             });
             parsed.transpose().map(|it| it.map(u64::from))
         };
-        let mut threads = number("sockets")?.map_or(
-            number("boards")?.unwrap_or(1) * number("socketsperboard")?.unwrap_or(1),
-            |it| it,
-        );
+        let mut threads = number("sockets")?
+            .unwrap_or(number("boards")?.unwrap_or(1) * number("socketsperboard")?.unwrap_or(1));
         for key in ["corespersocket", "threadspercore"] {
             threads = threads.saturating_mul(number(key)?.unwrap_or(1));
         }

@@ -67,7 +67,9 @@ impl Packing {
                 let damaged =
                     |error| unsupported(format!("a zip archive that cannot be read: {error}"));
                 let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?;
-                let name = only_file(archive.file_names())?;
+                let names: Vec<_> =
+                    archive.file_names().collect::<Result<_, _>>().map_err(damaged)?;
+                let name = only_file(names.iter().map(AsRef::as_ref))?;
                 read(&mut archive.by_name(&name).map_err(damaged)?)
             }
         }

@@ -82,7 +82,7 @@ impl<'a> Json<'a> {
                 let problem = format!("damaged, or ends early: {problem}");
                 return Some(Err(TraceError::BrokenOff { file, line, problem }));
             }
-            let line = Some(&rest[..end.unwrap_or(rest.len())]).filter(|_| !rest.is_empty())?;
+            let line = (!rest.is_empty()).then_some(&rest[..end.unwrap_or(rest.len())])?;
             self.next += line.len() + 1;
             if !line.trim_ascii().is_empty() {
                 return Some(

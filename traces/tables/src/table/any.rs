@@ -17,7 +17,7 @@ use crate::input::{InputFile, Text};
 use crate::rows::{FIELD_BYTES_MAX, KNOWN_NAME_BYTES_MAX, Layout, Rows, Value, plain, too_long};
 
 /// Separators in the order in which they are tried. Slurm's is `|`.
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// Most lines of one row. Our own limit, so that a stray quote costs one row.
 const LINE_COUNT_MAX: usize = 20;

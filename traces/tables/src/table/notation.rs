@@ -83,8 +83,7 @@ impl Notation {
             (false, true) => ('.', b','),
             (true, true) | (false, false) => {
                 let has_one = text.matches([',', '.']).count() == 1;
-                let is_open =
-                    has_one && [b',', b'.'].iter().any(|&it| is_grouped(text.as_bytes(), it));
+                let is_open = has_one && b",.".iter().any(|&it| is_grouped(text.as_bytes(), it));
                 return is_open.then_some(Signs::Unknown);
             }
         };

@@ -8,7 +8,7 @@ use std::ops::Range;
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder, Terminator};
 
 /// Field separators, in the order in which they are tried.
-pub(super) const DELIMITERS: [u8; 3] = [b',', b';', b'\t'];
+pub(super) const DELIMITERS: [u8; 3] = *b",;\t";
 
 /// As a delimiter, this stands for any run of spaces and tabs. Quotes then have no meaning.
 pub(super) const BLANKS: u8 = b' ';

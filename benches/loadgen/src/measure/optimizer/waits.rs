@@ -96,7 +96,7 @@ impl<'a> Waits<'a> {
         for (job, (submitted, placed)) in arrivals {
             let ms = placed.unwrap_or(now).since_ms(submitted);
             seen.all.push(ms);
-            seen.urgent.extend(Some(ms).filter(|_| self.load.priority(&job).band() != Band::Free));
+            seen.urgent.extend((self.load.priority(&job).band() != Band::Free).then_some(ms));
         }
         seen.all.sort_unstable();
         seen.urgent.sort_unstable();

@@ -17,12 +17,12 @@ use crate::usage::UsageRow;
 /// In many traces a group is a single task, which then needs no allocation for these lists.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Group {
-    jobs: SmallVec<[Job; 1]>,
-    folds: SmallVec<[Fold; 1]>,
-    lives: SmallVec<[Life; 1]>,
-    acts: SmallVec<[Act; 1]>,
+    jobs: SmallVec<Job, 1>,
+    folds: SmallVec<Fold, 1>,
+    lives: SmallVec<Life, 1>,
+    acts: SmallVec<Act, 1>,
     /// Sorted.
-    outside: SmallVec<[Outside; 1]>,
+    outside: SmallVec<Outside, 1>,
     families: Vec<Family>,
     dependencies: Vec<(u64, Vec<u64>)>,
     /// By time.
@@ -103,7 +103,7 @@ impl Group {
         let acts = match self.lives.last().filter(|last| self.acts[range(last)] == *own) {
             Some(last) => last.acts.clone(),
             None => {
-                self.acts.extend_from_slice(own);
+                self.acts.extend(own);
                 small(self.acts.len() - own.len())..small(self.acts.len())
             }
         };
