@@ -8,8 +8,10 @@ step "set-up for linters" scripts/setup.sh lint
 step "format" cargo fmt --all --check
 step "features and lock files" scripts/check-features.sh
 step "ruff and mypy" scripts/python.sh lint
+# This also covers cargo's own lints, such as the one for unused dependencies.
+export CARGO_BUILD_WARNINGS=deny
 step "clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
-RUSTDOCFLAGS="-D warnings" step "rustdoc" cargo doc --no-deps --workspace --locked
+step "rustdoc" cargo doc --no-deps --workspace --locked
 step "list of public Rust items" scripts/public_api.py --check
 if cargo deny --version >/dev/null 2>&1; then
     step "licences and advisories" cargo deny check
