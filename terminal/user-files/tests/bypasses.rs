@@ -57,6 +57,7 @@ const READERS: &[&str] = &[
     "experiments/src/study/inputs.rs",
     "fauxmaster/src/reading.rs",
     "traces/tables/src/input/file.rs",
+    "traces/tables/src/input/long_text.rs",
     "traces/tables/src/input/watch.rs",
     "traces/src/google_2011/workload_file.rs",
     // These read earlier outputs, which may be replaced.

@@ -7,6 +7,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use flate2::bufread::MultiGzDecoder;
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::packing::Packing;
 use super::{foreign, label};
@@ -28,14 +29,16 @@ pub(crate) struct LongText {
     is_packed: bool,
     /// The length of the text, without a byte-order mark.
     length: u64,
+    /// The hash of the text. Each pass opens the file again, and has to find the same text.
+    hash: u128,
 }
 
 /// One pass over a text.
 pub(crate) struct Pieces {
     input: Box<dyn BufRead>,
-    read_length: u64,
+    read: Box<Xxh3>,
     /// `None` in the first pass.
-    expected_length: Option<u64>,
+    expected_hash: Option<u128>,
 }
 
 /// Whether a text that begins so has rows in lines, and needs no conversion.
@@ -64,7 +67,7 @@ impl LongText {
             return None;
         }
 
-        let mut text = Self { path: path.to_owned(), stored_length, is_packed, length: 0 };
+        let mut text = Self { path: path.to_owned(), stored_length, is_packed, length: 0, hash: 0 };
         let mut pieces = text.open(None).ok()?;
         let total = if is_packed { Total::Unknown("bytes") } else { Total::Known(stored_length) };
         let step = Step::begin(format!("checking {}", label(path)), total);
@@ -72,13 +75,14 @@ impl LongText {
         while pieces.append_to(&mut piece).ok()? {
             let is_sound = piece.ends_with(b"\n") || piece.len() < 2 * PIECE_BYTES;
             let is_sound = is_sound && (text.length > 0 || is_plain_table(&piece));
-            text.length = pieces.read_length;
+            text.length += piece.len() as u64;
             if !is_sound || text.length >= bytes_max || str::from_utf8(&piece).is_err() {
                 return None;
             }
             step.set(text.length);
             piece.clear();
         }
+        text.hash = pieces.read.digest128();
         (text.length >= LONG_BYTES_MIN).then_some(text)
     }
 
@@ -100,10 +104,10 @@ impl LongText {
     }
 
     pub(crate) fn pieces(&self) -> io::Result<Pieces> {
-        self.open(Some(self.length))
+        self.open(Some(self.hash))
     }
 
-    fn open(&self, expected_length: Option<u64>) -> io::Result<Pieces> {
+    fn open(&self, expected_hash: Option<u128>) -> io::Result<Pieces> {
         let mut input: Box<dyn BufRead> = match self.is_packed {
             true => Box::new(BufReader::new(MultiGzDecoder::new(self.stored()?))),
             false => Box::new(self.stored()?),
@@ -111,7 +115,7 @@ impl LongText {
         if input.fill_buf()?.starts_with(BYTE_ORDER_MARK) {
             input.consume(BYTE_ORDER_MARK.len());
         }
-        Ok(Pieces { input, read_length: 0, expected_length })
+        Ok(Pieces { input, read: Box::default(), expected_hash })
     }
 
     /// Whether some piece of the text from an offset on passes a test.
@@ -136,7 +140,7 @@ impl LongText {
         let mut text = Vec::new();
         text.try_reserve_exact(usize::try_from(self.length).unwrap_or_default() + 1)?;
         self.pieces()?.input.take(self.length + 1).read_to_end(&mut text)?;
-        if text.len() as u64 == self.length { Ok(text) } else { Err(changed()) }
+        if xxh3_128(&text) == self.hash { Ok(text) } else { Err(changed()) }
     }
 }
 
@@ -146,8 +150,8 @@ impl Pieces {
     pub(crate) fn append_to(&mut self, text: &mut Vec<u8>) -> io::Result<bool> {
         let mut count = self.input.by_ref().take(PIECE_BYTES as u64).read_to_end(text)?;
         count += self.input.by_ref().take(PIECE_BYTES as u64).read_until(b'\n', text)?;
-        self.read_length += count as u64;
-        if count == 0 && self.expected_length.is_some_and(|length| length != self.read_length) {
+        self.read.update(&text[text.len() - count..]);
+        if count == 0 && self.expected_hash.is_some_and(|hash| hash != self.read.digest128()) {
             return Err(changed());
         }
         Ok(count > 0)
@@ -238,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_are_appended_later_are_left_out_and_lost_rows_are_an_error() {
+    fn rows_that_are_appended_later_are_left_out_and_other_changes_are_an_error() {
         let text = table();
         let folder = folder_with(&[("table", text.as_bytes())]);
         let path = folder.path().join("table");
@@ -247,7 +251,11 @@ mod tests {
         fs::write(&path, format!("{text}\n1;2;3\n")).unwrap();
         assert_eq!(outcome(&file), before);
 
-        fs::write(&path, &text.as_bytes()[..text.len() / 2]).unwrap();
-        assert!(outcome(&file).pop().unwrap().contains("has changed while it was read"));
+        let other = text.replace("1.024", "2.048");
+        for bytes in [&text.as_bytes()[..text.len() / 2], other.as_bytes()] {
+            fs::write(&path, bytes).unwrap();
+            assert!(outcome(&file).pop().unwrap().contains("has changed while it was read"));
+            assert!(file.text().is_err());
+        }
     }
 }
