@@ -11,10 +11,15 @@ use traces_model::usage::curves::{StoredCurves, UsageStep};
 
 use crate::cache::Files;
 
-/// The steps of a page, and the pages in memory, which take 6.5 MB. Our choices: a page that is not in memory costs about
-/// as much as parsing two rows.
+/// The steps of a page. Our choice: a page that is not in memory costs about as much as parsing two rows.
 const PAGE_STEP_COUNT: usize = 32;
-const SLOT_COUNT: usize = 1 << 13;
+
+/// The fewest slots for pages, which take 6.5 MB.
+const SLOT_COUNT_MIN: usize = 1 << 13;
+
+/// The slots for each of the curves that go on at the same time. A replay reads those curves in turn, and about a fifth of
+/// them then share a slot with another one.
+const SLOTS_A_CURVE: usize = 4;
 
 const STEP_BYTES: usize = 24;
 
@@ -25,6 +30,20 @@ const WRITTEN_BYTES: usize = 64 << 10;
 struct Extent {
     positions: Range<usize>,
     begin_us: u64,
+    last_us: u64,
+}
+
+/// Returns the largest number of curves that go on at the same time.
+fn most_at_once(extents: &[Extent]) -> usize {
+    let sorted = |time_us: fn(&Extent) -> u64| {
+        let mut times_us: Vec<u64> = extents.iter().map(time_us).collect();
+        times_us.sort_unstable();
+        times_us
+    };
+    let ends_us = sorted(|extent| extent.last_us);
+    let begun = (1..).zip(sorted(|extent| extent.begin_us));
+    let at_once = begun.map(|(count, now_us)| count - ends_us.partition_point(|&us| us < now_us));
+    at_once.max().unwrap_or(0)
 }
 
 #[derive(Debug, Default)]
@@ -41,7 +60,8 @@ impl Writer {
     /// Adds a curve that is not empty.
     pub(super) fn add(&mut self, steps: &[UsageStep]) -> Result<(), TraceError> {
         let positions = self.step_count..self.step_count + steps.len();
-        self.extents.push(Extent { positions, begin_us: steps[0].time_us });
+        let last_us = steps[steps.len() - 1].time_us;
+        self.extents.push(Extent { positions, begin_us: steps[0].time_us, last_us });
         for &UsageStep { time_us, milli_cpu, bytes } in steps {
             if self.step_count.is_multiple_of(PAGE_STEP_COUNT) {
                 self.page_times_us.push(time_us);
@@ -64,7 +84,8 @@ impl Writer {
     pub(super) fn finish(mut self) -> Result<Pages, TraceError> {
         self.flush()?;
         let Self { files, step_count, extents, page_times_us, .. } = self;
-        let slots = (0..SLOT_COUNT.min(page_times_us.len())).map(|_| Mutex::default()).collect();
+        let slot_count = SLOT_COUNT_MIN.max(SLOTS_A_CURVE * most_at_once(&extents));
+        let slots = (0..slot_count.min(page_times_us.len())).map(|_| Mutex::default()).collect();
         Ok(Pages { files, step_count, extents, page_times_us, slots })
     }
 }
@@ -82,7 +103,7 @@ pub(super) struct Pages {
     step_count: usize,
     extents: Vec<Extent>,
     page_times_us: Vec<u64>,
-    /// A page has one slot, which it shares with other pages.
+    /// A page has one slot, which it may share with other pages.
     slots: Vec<Mutex<Option<Page>>>,
 }
 
@@ -103,8 +124,9 @@ impl Pages {
     fn read_in_page(&self, number: usize, positions: Range<usize>) -> Vec<UsageStep> {
         // Curves of one length would otherwise meet in a few slots.
         let scattered = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
-        let slot = &self.slots[scattered as usize % self.slots.len()];
-        let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_own_slot = self.slots.len() == self.page_times_us.len();
+        let slot = if has_own_slot { number } else { scattered as usize % self.slots.len() };
+        let mut slot = self.slots[slot].lock().unwrap_or_else(PoisonError::into_inner);
         let first = number * PAGE_STEP_COUNT;
         slot.take_if(|page| page.number != number);
         let page = slot.get_or_insert_with(|| Page {
@@ -148,6 +170,20 @@ impl StoredCurves for Pages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_slots_follow_the_curves_that_go_on_at_the_same_time() {
+        let slot_count = |delay_us: u64| {
+            let mut writer = Writer::default();
+            for curve in 0..3000 {
+                let step =
+                    |us| UsageStep { time_us: curve * delay_us + us, ..UsageStep::default() };
+                writer.add(&Vec::from_iter((0..160).map(step))).unwrap();
+            }
+            writer.finish().unwrap().slots.len()
+        };
+        assert_eq!([0, 1].map(slot_count), [3000 * SLOTS_A_CURVE, SLOT_COUNT_MIN]);
+    }
 
     #[test]
     fn a_span_gets_the_steps_that_hold_in_it_and_the_next_one() {
