@@ -7,10 +7,12 @@ use std::fmt;
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ::terminal::Table;
 use anyhow::Context;
+use fauxmaster::internal::progress::{Line, long_step};
 use indicatif::{HumanDuration, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::answer::detail_of;
@@ -24,43 +26,56 @@ use crate::run::{Progress, RowDone, Run, TableRun};
 
 /// Progress bar, shown only if standard error is a terminal. Dropping the bar removes it.
 #[derive(Debug)]
-pub(crate) struct Bar(Option<ProgressBar>);
+pub(crate) struct Bar {
+    bar: Option<ProgressBar>,
+    /// The time from the beginning until the count last changed.
+    counted_after: Arc<Mutex<Duration>>,
+    /// Keeps the reading of a trace from drawing over the bar.
+    _line: Option<Line>,
+}
 
 impl Bar {
     /// Starts a bar that counts `what`.
     pub(crate) fn new(what: &str) -> Self {
         if !std::io::stderr().is_terminal() {
-            return Self(None);
+            return Self::hidden();
         }
         let template =
             format!("{{bar:30}} {{pos}}/{{len}} {what}, {{elapsed}}{{left}}{{step}}: {{msg}}");
         let style = ProgressStyle::with_template(&template).expect("a constant but for a noun");
-        // The time left is unknown until something is done.
-        let style = style.with_key("left", |state: &ProgressState, out: &mut dyn fmt::Write| {
-            if state.pos() > 0 {
-                let _ = write!(out, ", about {:#} left", HumanDuration(state.eta()));
-            }
-        });
+        let counted_after: Arc<Mutex<Duration>> = Arc::default();
+        let shared = Arc::clone(&counted_after);
+        let style =
+            style.with_key("left", move |state: &ProgressState, out: &mut dyn fmt::Write| {
+                let counted_after = *shared.lock().unwrap_or_else(PoisonError::into_inner);
+                if let Some(left) = time_left(state.fraction(), counted_after, state.elapsed()) {
+                    let _ = write!(out, ", about {:#} left", HumanDuration(left));
+                }
+            });
         // One replay of a long trace can take an hour.
         let style = style.with_key("step", |_: &ProgressState, out: &mut dyn fmt::Write| {
-            if let Some(step) = fauxmaster::internal::progress::long_step() {
+            if let Some(step) = long_step() {
                 let _ = write!(out, " ({step})");
             }
         });
         let bar = ProgressBar::no_length().with_style(style);
         // Keeps the elapsed time moving during a trial, which may take many seconds.
         bar.enable_steady_tick(Duration::from_secs(1));
-        Self(Some(bar))
+        Self { bar: Some(bar), counted_after, _line: Line::take() }
     }
 
     /// Makes a bar that never shows.
-    pub(crate) const fn hidden() -> Self {
-        Self(None)
+    pub(crate) fn hidden() -> Self {
+        Self { bar: None, counted_after: Arc::default(), _line: None }
     }
 
     /// Shows how far the work is.
     pub(crate) fn show(&self, progress: Progress<'_>) {
-        let Some(bar) = &self.0 else { return };
+        let Some(bar) = &self.bar else { return };
+        if bar.position() != progress.done as u64 {
+            let elapsed = bar.elapsed();
+            *self.counted_after.lock().unwrap_or_else(PoisonError::into_inner) = elapsed;
+        }
         bar.set_length(progress.total as u64);
         bar.set_position(progress.done as u64);
         if bar.message() != progress.row {
@@ -70,21 +85,28 @@ impl Bar {
 
     /// Removes the bar.
     pub(crate) fn clear(&self) {
-        self.0.iter().for_each(ProgressBar::finish_and_clear);
+        self.bar.iter().for_each(ProgressBar::finish_and_clear);
     }
 
     /// Hides the bar while `print` prints something.
     pub(crate) fn aside<T>(&self, print: impl FnOnce() -> T) -> T {
-        match &self.0 {
+        match &self.bar {
             Some(bar) => bar.suspend(print),
             None => print(),
         }
     }
 }
 
+/// Returns the time left at the pace at which a share of the work was done. It is unknown until something is done, and once
+/// the rest has turned out to be slower.
+fn time_left(share: f32, done_after: Duration, elapsed: Duration) -> Option<Duration> {
+    let total = Duration::try_from_secs_f64(done_after.as_secs_f64() / f64::from(share)).ok()?;
+    total.checked_sub(elapsed)
+}
+
 impl Drop for Bar {
     fn drop(&mut self) {
-        if let Some(bar) = &self.0 {
+        if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
     }
@@ -235,4 +257,18 @@ fn summary_table(table: &results::Table, measured: &TableRun) -> Table {
         ]);
     }
     shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_left_falls_while_nothing_is_counted() {
+        let left =
+            |share, minutes| time_left(share, Duration::from_mins(1), Duration::from_mins(minutes));
+        assert_eq!(left(0.25, 1), Some(Duration::from_mins(3)));
+        assert_eq!(left(0.25, 3), Some(Duration::from_mins(1)));
+        assert_eq!([left(0.25, 5), left(0.0, 1)], [None, None]);
+    }
 }

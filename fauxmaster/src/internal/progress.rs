@@ -17,8 +17,26 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The name of the program, if it wants progress to be shown.
 static PROGRAM: OnceLock<&'static str> = OnceLock::new();
 
-/// Whether some thread has a [`Display`].
+/// Whether some thread has the [`Line`].
 static IS_TAKEN: AtomicBool = AtomicBool::new(false);
+
+/// The right to draw progress on the terminal, until this value is dropped.
+#[derive(Debug)]
+pub struct Line(());
+
+impl Line {
+    /// Returns `None` if something else draws progress.
+    #[must_use]
+    pub fn take() -> Option<Self> {
+        if IS_TAKEN.swap(true, Ordering::Relaxed) { None } else { Some(Self(())) }
+    }
+}
+
+impl Drop for Line {
+    fn drop(&mut self) {
+        IS_TAKEN.store(false, Ordering::Relaxed);
+    }
+}
 
 /// Lets this process write about long readings to standard error. Without this call the library writes nothing.
 pub fn show_as(program: &'static str) {
@@ -37,12 +55,8 @@ struct Drawer {
 impl Display {
     /// Begins to follow work. `what` describes it while none of its steps is counted.
     pub(crate) fn begin(what: &'static str) -> Self {
-        if PROGRAM.get().is_none()
-            || !std::io::stderr().is_terminal()
-            || IS_TAKEN.swap(true, Ordering::Relaxed)
-        {
-            return Self(None);
-        }
+        let is_wanted = PROGRAM.get().is_some() && std::io::stderr().is_terminal();
+        let Some(taken) = is_wanted.then(Line::take).flatten() else { return Self(None) };
         let (end, ended) = mpsc::channel();
         let draw = move || {
             let (began, mut line) = (Instant::now(), None);
@@ -59,6 +73,7 @@ impl Display {
                 }
             }
             line.iter().for_each(ProgressBar::finish_and_clear);
+            drop(taken);
         };
         Self(thread::Builder::new().spawn(draw).ok().map(|thread| Drawer { end, thread }))
     }
@@ -69,7 +84,6 @@ impl Drop for Display {
         if let Some(Drawer { end, thread }) = self.0.take() {
             drop(end);
             let _ = thread.join();
-            IS_TAKEN.store(false, Ordering::Relaxed);
         }
         if let Some((program, problem)) = PROGRAM.get().zip(traces::internal::take_cache_problem())
         {
@@ -102,6 +116,14 @@ fn described(Present { what, elapsed, done, total, share }: &Present) -> String 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_thing_at_a_time_draws_progress() {
+        let line = Line::take().unwrap();
+        assert!(Line::take().is_none() && Line::take().is_none());
+        drop(line);
+        assert!(Line::take().is_some());
+    }
 
     #[test]
     fn the_time_left_follows_from_the_share_that_is_done() {

@@ -109,7 +109,9 @@ fn present_of(steps: &[Arc<State>], thread: ThreadId) -> Option<Present> {
                 .min(1.0),
         )
     });
-    let State { what, began, done, total, .. } = &**own().next()?;
+    // The steps within a single unit may be several in a row, so each of them speaks for itself.
+    let shown = own().find(|state| state.total != Total::Known(1)).or_else(|| own().next())?;
+    let State { what, began, done, total, .. } = &**shown;
     Some(Present {
         what: what.clone(),
         elapsed: began.elapsed(),
@@ -140,6 +142,11 @@ mod tests {
             [0.125, 0.375, 0.625, 0.875].map(|share| ("parts".to_owned(), Some(share)))
         );
         assert_eq!(own(), None);
+        for _ in Step::through("parts", 0..1) {
+            let rows = Step::begin("rows", Total::Known(10));
+            rows.set(5);
+            assert_eq!(own(), Some(("rows".to_owned(), Some(0.5))));
+        }
         let _stream = Step::begin("input", Total::Unknown("bytes"));
         assert_eq!(own(), Some(("input".to_owned(), None)));
     }
