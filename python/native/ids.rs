@@ -1,4 +1,4 @@
-//! The ids by which Python names tasks. They stay the same while a long trace is renumbered from stretch to stretch.
+//! The ids by which Python names tasks. They stay the same while a trace on disk is renumbered from stretch to stretch.
 
 use std::sync::Mutex;
 
@@ -12,7 +12,7 @@ use crate::machines::array;
 /// Marks ids, so that a position is never taken for one.
 const ID_MARK: i64 = 1 << 62;
 
-/// The position in the whole trace of each job of the present stretch, ascending. It is empty if the trace is whole.
+/// The position in the whole trace of each job of the present stretch, ascending. It is empty unless the trace is on disk.
 #[derive(Debug, Default)]
 pub(crate) struct Ids(Mutex<Vec<u32>>);
 

@@ -14,7 +14,7 @@
 //! - `class_check`: checks that the answers of a score may be remembered.
 //! - `machines`, `task` and `now`: what a function sees.
 //! - `hooks`, `lens` and `columns`: the same for the methods of a class. `extra`: the extra columns of a job table.
-//! - `ids`: the ids of tasks, which last for a whole replay.
+//! - `ids`: the ids of tasks, which do not depend on whether the trace is on disk.
 //! - `gil`: makes frequent calls from Rust's threads cheap.
 //! - `options`: options with the checks of the command line.
 //! - `meter` and `apart`: progress and Ctrl-C.

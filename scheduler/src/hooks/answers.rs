@@ -149,7 +149,7 @@ impl Maintain for Arc<Hooks> {
         let mut seen = BTreeMap::new();
         sizes.retain(|&(task, count)| {
             if !view.has(task) {
-                self.mistake("resize", "returned an id that no task has");
+                self.mistake("resize", "returned an id that no task has, or whose job has ended");
             }
             let (earlier, [least, now, most]) =
                 (seen.insert(task.job, count), view.task_counts(task));
@@ -281,7 +281,7 @@ impl Hooks {
         let mut seen = BTreeSet::new();
         for &(task, row) in &moves {
             if !view.has(task) {
-                self.mistake("timer", "returned an id that no task has");
+                self.mistake("timer", "returned an id that no task has, or whose job has ended");
             }
             let problem = match row {
                 _ if view.machine(task).is_none() => "it does not run".to_owned(),
