@@ -123,7 +123,9 @@ def module_lines(module: Page) -> Iterator[str]:
     """Yield a line for a module, and one for each of its re-exports."""
     yield f"{module.path} mod"
     for name in REEXPORT.findall(module.html):
-        yield f"{module.path}::{name} re-export"
+        # Rustdoc may show a re-export although it has put the item's own page into this module.
+        if not any(item["page"].endswith(f".{name}.html") for item in ITEM.finditer(module.html)):
+            yield f"{module.path}::{name} re-export"
     for source in GLOB_REEXPORT.findall(module.html):
         yield f"{module.path}::* re-export of {TAG.sub('', source)}"
 
