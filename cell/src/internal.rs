@@ -1,7 +1,7 @@
 //! Items that the programs of a live cell share. They may change in any release.
 
 pub use crate::ending::{CellFault, EndCause, EndFacts, ExtendedReport};
-pub use crate::host_list::expand_host_list;
+pub use crate::host_list::{HostListError, expand_host_list};
 pub use crate::kube::eviction::{DrainedNode, Eviction, JobRetries};
 pub use crate::kube::recording::{
     BudgetRule, PodCount, RecordedBudget, RecordedNode, RecordedSpec, Recording,

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{anyhow, bail};
 use cell::internal::expand_host_list;
 
 use crate::protocol::{Request, ask_launcher};
@@ -24,8 +24,7 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<ExitCode> {
             } else {
                 lists.join(",")
             };
-            let names = expand_host_list(&list)
-                .with_context(|| format!("{list:?} is not a list of nodes"))?;
+            let names = expand_host_list(&list).map_err(|error| anyhow!("{list:?} {error}"))?;
             match std::io::stdout().write_all((names.join("\n") + "\n").as_bytes()) {
                 Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
                     return Err(error.into());

@@ -204,7 +204,7 @@ fn named<'a>(
         let job = &*job;
         let list = &jobs.hosts.all[job.hosts as usize];
         let hosts = expand_host_list(list)
-            .ok_or_else(|| format!("has no list of nodes in line {}", job.line))?;
+            .map_err(|error| format!("has a value in line {} that {error}", job.line))?;
         let share = amounts(job).map(|it| it / hosts.len() as u64);
         use_count += hosts.len() as u64;
         for host in hosts {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use cell::internal::expand_host_list;
+use cell::internal::{HostListError, expand_host_list};
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
@@ -175,28 +175,6 @@ pub(crate) fn read_rows(
     Ok(inventory.machines)
 }
 
-/// Returns the number of hosts in a list such as `n[1-4,9],r[1-2]x[1-8]`, without making their names; 0 if it is no list.
-fn range_size(list: &str) -> u64 {
-    let size = |range: &str| {
-        let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let distance = last.trim().parse::<u128>().ok()?.checked_sub(first.trim().parse().ok()?)?;
-        Some(u64::try_from(distance).unwrap_or(u64::MAX).saturating_add(1))
-    };
-    let mut finished: u64 = 0;
-    let mut current: u64 = 1;
-    for piece in list.split('[').skip(1) {
-        let Some((ranges, after)) = piece.split_once(']') else { return 0 };
-        let Some(sizes) = ranges.split(',').map(size).collect::<Option<Vec<u64>>>() else {
-            return 0;
-        };
-        current = current.saturating_mul(sizes.into_iter().fold(0, u64::saturating_add));
-        if after.contains(',') {
-            finished = finished.saturating_add(std::mem::replace(&mut current, 1));
-        }
-    }
-    finished.saturating_add(current)
-}
-
 /// The machines that have been read so far.
 #[derive(Default)]
 struct Inventory {
@@ -231,10 +209,12 @@ impl Inventory {
         }
         self.row_count += 1;
         let is_list = machine.name.contains('[') || machine.name.contains(',') && is_of_slurm;
-        let mut names = is_list.then(|| expand_host_list(&machine.name)).flatten();
-        if names.is_none() && stated_count.is_none() && range_size(&machine.name) > COUNT_MAX {
-            return Err(wrong(NAME, &format!("names more than {COUNT_MAX} machines")));
-        }
+        let mut names = match is_list.then(|| expand_host_list(&machine.name)).transpose() {
+            Err(error @ HostListError::TooLarge) if stated_count.is_none() => {
+                return Err(wrong(NAME, &error.to_string()));
+            }
+            names => names.unwrap_or_default(),
+        };
         if is_list && is_of_slurm && names.is_none() {
             return Err(wrong(
                 NAME,

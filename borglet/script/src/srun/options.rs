@@ -125,7 +125,7 @@ impl Options {
         let request = &mut self.request;
         let nodes = || {
             expand_host_list(&value.replace(char::is_whitespace, ","))
-                .ok_or("expected a list of nodes")
+                .map_err(|_| "expected a list of nodes")
         };
         let number = || value.parse::<u32>().map_err(|_| "expected a whole number");
         let gpus = || syntax::gpus(value, name == "gres").map(|gpus| gpus.count);

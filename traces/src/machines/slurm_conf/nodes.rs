@@ -108,7 +108,7 @@ impl Nodes {
         let listed = ["feature", "features"].into_iter().filter_map(|it| values.get(it));
         let listed: Vec<String> = listed.flat_map(|it| it.split(',')).map(str::to_owned).collect();
         let wrong = |problem: &str| place.field("NodeName", format!("{list:?} {problem}"));
-        let names = expand_host_list(list).ok_or_else(|| wrong("is no list of nodes"))?;
+        let names = expand_host_list(list).map_err(|error| wrong(&error.to_string()))?;
         if (self.all.len() + names.len()) as u64 > COUNT_MAX {
             return Err(wrong(&format!("makes more than {COUNT_MAX} nodes")));
         }
@@ -132,8 +132,11 @@ impl Nodes {
         if list.eq_ignore_ascii_case("all") {
             return Ok((0..self.all.len()).collect());
         }
-        let names =
-            if list.trim().is_empty() { Vec::new() } else { expand_host_list(list).ok_or(list)? };
+        let names = if list.trim().is_empty() {
+            Vec::new()
+        } else {
+            expand_host_list(list).map_err(|_| list)?
+        };
         let mut members = Vec::new();
         for name in names {
             let Some(set) = self.sets.get(&name).filter(|_| has_sets) else {
