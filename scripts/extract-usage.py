@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Makes the extracts with usage that the benchmark reads.
+"""Makes an extract with usage for the benchmark. This script needs only Python's standard library.
 
-`experiments traces` lists the sources. This script needs only Python's standard library.
-
-    scripts/extract-usage.py google-2011-services GCD_VMs.tar.gz
-    scripts/extract-usage.py bitbrains-rnd rnd/2013-8
     scripts/extract-usage.py tianchi-services preliminary_dataB_20180726
+
+The other two traces need no conversion, because their published files are read directly.
+`experiments traces` says where to put them.
 """
 
 import argparse

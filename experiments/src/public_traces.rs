@@ -66,8 +66,17 @@ pub(crate) struct PublicTrace {
     pub licence: &'static str,
     pub page: &'static str,
     pub files: &'static [File],
-    /// For an extract, what `scripts/extract-usage.py` makes it from. Its format reads the folder of its files.
-    pub extracted_from: Option<&'static str>,
+    /// For an extract, what its folder may have instead of `files`. Its format reads that folder.
+    pub extracted_from: Option<Source>,
+}
+
+/// The published files of which a trace is an extract.
+#[derive(Debug)]
+pub(crate) struct Source {
+    /// What to do with the download, up to the name of the folder.
+    pub step: &'static str,
+    /// An entry that the folder then has.
+    entry: &'static str,
 }
 
 pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
@@ -124,7 +133,7 @@ pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
         about: "an extract of two weeks of Bitbrains' VMs, GWA-T-12 (Shen et al., CCGrid '15)",
         licence: "the terms of the Grid Workloads Archive; credit Bitbrains IT Services",
         page: "https://github.com/JessieRayeBauer/Time-Series-Forecasting-/tree/0901a0da3024507c7732c782621e590077abca64",
-        extracted_from: Some("rnd/2013-8"),
+        extracted_from: Some(Source { step: "copy the files of rnd/2013-8 into", entry: "1.csv" }),
         files: &[
             File { names: &["tasks.csv", "tasks.parquet"], published: None },
             File { names: &["fragments.csv", "fragments.parquet"], published: None },
@@ -135,7 +144,7 @@ pub(crate) const PUBLIC_TRACES: &[PublicTrace] = &[
         about: "an extract of ten days of Google's long-running jobs (Hieu et al., IEEE Transactions on Services Computing)",
         licence: "CC BY 4.0 for Google's data; the repository states none",
         page: "https://github.com/HiPro-IT/CPU-and-Memory-resource-usage-from-Google-Cluster-Data/tree/327b8ce301d43fd09e0a6b63279edca0728d1af8",
-        extracted_from: Some("GCD_VMs.tar.gz"),
+        extracted_from: Some(Source { step: "unpack GCD_VMs.tar.gz in", entry: "GCD_VMs" }),
         files: &[
             File { names: &["jobs.csv"], published: None },
             File { names: &["usage.csv"], published: None },
@@ -195,9 +204,13 @@ impl Published {
 impl PublicTrace {
     /// Returns the paths of its files in a data folder as the name of a trace has them, or what is missing.
     pub(crate) fn paths_in(&self, folder: &Path) -> Result<String, String> {
+        let own = folder.join(self.name);
+        if self.extracted_from.as_ref().is_some_and(|source| own.join(source.entry).exists()) {
+            return Ok(own.display().to_string());
+        }
         let path = |file: &File| {
             let names = file.names.iter().flat_map(|it| [(*it).to_owned(), format!("{it}.gz")]);
-            let found = names.map(|it| folder.join(self.name).join(it)).find(|it| it.is_file());
+            let found = names.map(|it| own.join(it)).find(|it| it.is_file());
             if let Some(path) = found
                 .as_ref()
                 .filter(|it| file.published.as_ref().is_some_and(|known| !known.is(it)))
@@ -216,20 +229,14 @@ impl PublicTrace {
             })
         };
         let paths = self.files.iter().map(path).collect::<Result<Vec<_>, _>>()?;
-        Ok(if self.extracted_from.is_some() {
-            folder.join(self.name).display().to_string()
-        } else {
-            paths.join(",")
-        })
+        Ok(if self.extracted_from.is_some() { own.display().to_string() } else { paths.join(",") })
     }
 
-    /// Says how to make the trace, if it is an extract.
+    /// Says how to get the trace, if it is an extract.
     pub(crate) fn extraction(&self) -> Option<String> {
         let Self { name, page, .. } = self;
-        let source = self.extracted_from?;
-        Some(format!(
-            "get {source} from {page}, and run `scripts/extract-usage.py {name} {source}`"
-        ))
+        let step = self.extracted_from.as_ref()?.step;
+        Some(format!("from {page}, {step} the folder {name} of the data folder"))
     }
 
     /// Downloads its files from `origin`, and returns their paths. A file that is there stays.

@@ -29,7 +29,8 @@ def lines_of(path):
 def write_vm(path, windows, percent="75"):
     lines = [f"{1_375_999_200 + 300 * window};\t4;\t1e4;\t0;\t{percent};\t2097152" for window in windows]
     path.parent.mkdir(exist_ok=True)
-    path.write_text("\n".join(["Timestamp [ms];\tCPU cores", *lines]))
+    header = "Timestamp [ms];\tCPU cores;\tA;\tB;\tCPU usage [%];\tMemory capacity provisioned [KB]"
+    path.write_text("\n".join([header, *lines]))
 
 
 def test_usage_can_be_a_table():
@@ -61,6 +62,9 @@ def test_the_extract_of_bitbrains_fills_gaps_and_can_be_replayed(tmp_path):
     replay = fm.replay(trace, "best-fit", cluster="2:cpu=4,ram=8Gi", **overcommitted)
     assert metric(replay, "cpu_unserved") == pytest.approx(2 / 6, abs=1e-3)
 
+    direct = fm.replay(f"bitbrains:{tmp_path / 'source'}", "best-fit", cluster="2:cpu=4,ram=8Gi", **overcommitted)
+    assert direct.report["metrics"] == replay.report["metrics"]
+
 
 def test_a_bad_source_names_its_line_and_leaves_no_extract(tmp_path):
     write_vm(tmp_path / "source/1.csv", range(3), percent="much")
@@ -72,8 +76,9 @@ def test_a_bad_source_names_its_line_and_leaves_no_extract(tmp_path):
 
 def test_the_extract_of_google_takes_its_requests_from_the_bundled_trace(tmp_path):
     day = b"0.5 0.25\n" * 288
+    names = ["vm_3418309_1", "vm_3418309_2", "vm_3418314_2"]
     with tarfile.open(tmp_path / "source.tar.gz", "w:gz") as tar:
-        for name in ["vm_3418309_1", "vm_3418309_2", "vm_3418314_2"]:
+        for name in names:
             member = tarfile.TarInfo(f"GCD_VMs/{name}")
             member.size = len(day)
             tar.addfile(member, io.BytesIO(day))
@@ -82,7 +87,14 @@ def test_the_extract_of_google_takes_its_requests_from_the_bundled_trace(tmp_pat
     folder = tmp_path / "google-2011-services"
     assert lines_of(folder / "jobs.csv.gz")[1] == "3418309,2,0.125,0.07446"
     assert lines_of(folder / "usage.csv.gz")[4] == "3418309,2,memory" + ",25" * 288
-    assert metric(fm.replay(f"google-2011-services:{folder}", "best-fit", racks=1), "machine_exposure") == 1
+    replay = fm.replay(f"google-2011-services:{folder}", "best-fit", racks=1)
+    assert metric(replay, "machine_exposure") == 1
+
+    (tmp_path / "unpacked/GCD_VMs").mkdir(parents=True)
+    for name in names:
+        (tmp_path / "unpacked/GCD_VMs" / name).write_bytes(day)
+    direct = fm.replay(f"google-2011-services:{tmp_path / 'unpacked'}", "best-fit", racks=1)
+    assert direct.report["metrics"] == replay.report["metrics"]
 
 
 def test_the_extract_of_tianchi_repeats_its_day_and_requests_the_peaks(tmp_path):

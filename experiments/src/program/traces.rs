@@ -54,7 +54,10 @@ fn described(trace: &PublicTrace, folder: &Path) -> String {
         text += &format!("  get      experiments traces --download {name}\n");
     }
     if let Some(source) = extracted_from {
-        return format!("{text}  convert  scripts/extract-usage.py {name} {source}\n\n");
+        return format!(
+            "{text}  by hand  {} the folder {name} of the data folder\n\n",
+            source.step
+        );
     }
     for file in *files {
         text += &match &file.published {

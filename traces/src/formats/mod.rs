@@ -17,6 +17,7 @@ pub(crate) mod sacct;
 #[cfg(test)]
 mod tests;
 mod usage_extracts;
+mod usage_sources;
 
 use std::fmt::Write as _;
 

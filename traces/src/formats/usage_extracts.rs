@@ -1,16 +1,20 @@
-//! Two extracts of public traces that have usage over many days, as `scripts/extract-usage.py` writes them.
+//! Two extracts of public traces that have usage over many days.
+//!
+//! A folder has either their published files, which `usage_sources` reads, or the tables of `scripts/extract-usage.py`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use cell::{Bytes, Capacity, MilliCpu, Resources};
 use traces_model::error::TraceError;
 use traces_model::history::History;
-use traces_tables::input::{self, find_table};
+use traces_tables::input::{self, InputFile, find_table};
 use traces_tables::records::Records;
 use traces_tables::rows::{Layout, rounded};
 use warnings::Note;
 
+use super::usage_sources;
 use crate::format::{Format, Reader};
 use crate::services::{self, Service, WINDOWS_PER_DAY, WindowUsage};
 use crate::source::Source;
@@ -22,7 +26,7 @@ pub(super) const GOOGLE_SERVICES: Format = Format {
     ..Format::new(
         "google-2011-services",
         "google-2011-services:DIR[,seed=S]",
-        "an extract of Google's long-running jobs with ten days of usage: the tables jobs and usage",
+        "an extract of Google's long-running jobs with ten days of usage: the unpacked GCD_VMs.tar.gz, or the tables jobs and usage",
     )
 };
 
@@ -33,13 +37,13 @@ pub(super) const BITBRAINS: Format = Format {
     ..Format::new(
         "bitbrains",
         "bitbrains:DIR[,seed=S]",
-        "an extract of Bitbrains' VMs with two weeks of CPU usage: the tables tasks and fragments",
+        "an extract of Bitbrains' VMs with two weeks of CPU usage: the published folder rnd/2013-8, or the tables tasks and fragments",
     )
 };
 
 /// The size that this project assumes for Google's largest machine, which is the unit of the trace.
-const GOOGLE_MILLI_CPU: f64 = 32_000.0;
-const GOOGLE_BYTES: f64 = (128_u64 << 30) as f64;
+pub(super) const GOOGLE_MILLI_CPU: f64 = 32_000.0;
+pub(super) const GOOGLE_BYTES: f64 = (128_u64 << 30) as f64;
 
 /// The maximum number of replicas that are kept of one of Google's jobs, so that no job dominates a small cell.
 const REPLICAS_MAX: u32 = 50;
@@ -48,11 +52,11 @@ const fn machine_with(gibibytes: u64) -> Capacity {
     Capacity { cpu: MilliCpu(16_000), ram: Bytes(gibibytes << 30), disk: None, gpu_count: 0 }
 }
 
-fn whole(amount: f64) -> u64 {
+pub(super) fn whole(amount: f64) -> u64 {
     rounded(amount).unsigned_abs()
 }
 
-fn request(milli_cpu: f64, bytes: f64) -> Resources {
+pub(super) fn request(milli_cpu: f64, bytes: f64) -> Resources {
     Resources { cpu: MilliCpu(whole(milli_cpu)), ram: Bytes(whole(bytes)), ..Resources::default() }
 }
 
@@ -78,7 +82,7 @@ impl Name {
 }
 
 /// A row, whose fields are numbered as in the list of wanted columns.
-struct Row<'r, 'f> {
+pub(super) struct Row<'r, 'f> {
     records: &'r Records<'f>,
     columns: &'r [usize],
 }
@@ -88,7 +92,11 @@ impl Row<'_, '_> {
         self.records.error(self.columns[field], problem)
     }
 
-    fn number(&self, field: usize) -> Result<f64, TraceError> {
+    pub(super) fn text(&self, field: usize) -> Option<Cow<'_, str>> {
+        self.records.value(Some(self.columns[field])).text()
+    }
+
+    pub(super) fn number(&self, field: usize) -> Result<f64, TraceError> {
         let number = self.records.number(Some(self.columns[field]))?;
         number
             .filter(|number| (0.0..1e12).contains(number))
@@ -100,18 +108,24 @@ fn for_each_row(
     reader: &mut Reader<'_>,
     table: &str,
     names: &[&str],
+    each: impl FnMut(Row<'_, '_>) -> Result<(), TraceError>,
+) -> Result<(), TraceError> {
+    let problem = format!("the folder has neither the published files nor a table `{table}`");
+    let path = find_table(&Name::of(reader.source)?.folder, table)?;
+    let file = reader.read(&path.ok_or_else(|| reader.source.error(problem))?)?;
+    for_each_row_of(reader, &file, names, &[], each)
+}
+
+/// Visits the rows of a file. `without_header` names the columns of a file that has no header.
+pub(super) fn for_each_row_of(
+    reader: &mut Reader<'_>,
+    file: &InputFile,
+    names: &[&str],
+    without_header: &[&str],
     mut each: impl FnMut(Row<'_, '_>) -> Result<(), TraceError>,
 ) -> Result<(), TraceError> {
-    let path = find_table(&Name::of(reader.source)?.folder, table)?;
-    let file =
-        reader
-            .read(&path.ok_or_else(|| {
-                reader.source.error(format!("the folder has no table `{table}`"))
-            })?)?;
-    let mut records = Records::open(
-        &file,
-        &Layout { is_known: &|name| names.contains(&name), without_header: &[] },
-    )?;
+    let layout = Layout { is_known: &|name| names.contains(&name), without_header };
+    let mut records = Records::open(file, &layout)?;
     let columns =
         names.iter().map(|name| records.column(name)?.ok_or_else(|| records.lacks(name, "")));
     let columns: Vec<usize> = columns.collect::<Result<_, _>>()?;
@@ -119,13 +133,13 @@ fn for_each_row(
 }
 
 /// The windows of each day: the sum over a job's tasks, in ten-thousandths of the largest machine.
-type Days = BTreeMap<u64, Vec<f64>>;
+pub(super) type Days = BTreeMap<u64, Vec<f64>>;
 
-struct GoogleJob {
-    task_count: u32,
-    request: Resources,
-    cpu: Days,
-    memory: Days,
+pub(super) struct GoogleJob {
+    pub task_count: u32,
+    pub request: Resources,
+    pub cpu: Days,
+    pub memory: Days,
 }
 
 impl GoogleJob {
@@ -143,6 +157,13 @@ impl GoogleJob {
 }
 
 fn google_jobs(reader: &mut Reader<'_>) -> Result<BTreeMap<u64, GoogleJob>, TraceError> {
+    let folder = Name::of(reader.source)?.folder;
+    if find_table(&folder, "jobs")?.is_none()
+        && let Some(jobs) = usage_sources::google_jobs(reader, &folder)?
+    {
+        return Ok(jobs);
+    }
+
     let mut jobs = BTreeMap::new();
     for_each_row(reader, "jobs", &["job_id", "tasks", "cpu_request", "memory_request"], |row| {
         let task_count = u32::try_from(whole(row.number(1)?)).ok().filter(|&count| count > 0);
@@ -163,7 +184,7 @@ fn google_jobs(reader: &mut Reader<'_>) -> Result<BTreeMap<u64, GoogleJob>, Trac
         let job = jobs
             .get_mut(&whole(row.number(0)?))
             .ok_or_else(|| row.error(0, "is not among the jobs"))?;
-        let days = match row.records.value(Some(row.columns[2])).text().as_deref() {
+        let days = match row.text(2).as_deref() {
             Some("cpu") => &mut job.cpu,
             Some("memory") => &mut job.memory,
             _ => return Err(row.error(2, "is neither `cpu` nor `memory`")),
@@ -212,7 +233,14 @@ fn google_services(reader: &mut Reader<'_>) -> Result<History, TraceError> {
 }
 
 /// Reads the VMs. Each uses all its memory, because the trace measures active memory and not resident memory.
-fn bitbrains(reader: &mut Reader<'_>) -> Result<History, TraceError> {
+fn bitbrains_vms(reader: &mut Reader<'_>) -> Result<Vec<Service>, TraceError> {
+    let folder = Name::of(reader.source)?.folder;
+    if find_table(&folder, "tasks")?.is_none()
+        && let Some(vms) = usage_sources::bitbrains_vms(reader, &folder)?
+    {
+        return Ok(vms);
+    }
+
     let mut vms = BTreeMap::new();
     for_each_row(reader, "tasks", &["id", "cpu_count", "mem_capacity", "cpu_capacity"], |row| {
         let id = whole(row.number(0)?);
@@ -234,10 +262,10 @@ fn bitbrains(reader: &mut Reader<'_>) -> Result<History, TraceError> {
         vm.windows.push(WindowUsage { milli_cpu: whole(row.number(2)?), bytes: vm.request.ram.0 });
         Ok(())
     })?;
-    services::history(
-        reader,
-        machine_with(256),
-        Name::of(reader.source)?.seed,
-        vms.into_values().collect(),
-    )
+    Ok(vms.into_values().collect())
+}
+
+fn bitbrains(reader: &mut Reader<'_>) -> Result<History, TraceError> {
+    let vms = bitbrains_vms(reader)?;
+    services::history(reader, machine_with(256), Name::of(reader.source)?.seed, vms)
 }

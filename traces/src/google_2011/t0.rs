@@ -37,15 +37,23 @@ const TASK_COLUMNS: &[&str] = &[
     "different_machines",
 ];
 
+fn bundled(name: &str, bytes: &'static [u8]) -> InputFile {
+    InputFile::embedded(&format!("google-2011-t0/{name}.gz"), bytes)
+}
+
+/// Returns the bundled table of tasks.
+pub(crate) fn bundled_tasks() -> InputFile {
+    static TASKS_GZ: &[u8] = include_bytes!("../../data/google-2011-t0/cell_t0_tasks.csv.gz");
+    bundled(TASKS, TASKS_GZ)
+}
+
 /// Reads the bundled files.
 pub(crate) fn read_bundled(
     examiner: &mut Examiner,
     hash: &mut InputHash,
 ) -> Result<Cell, TraceError> {
     const MACHINES_GZ: &[u8] = include_bytes!("../../data/google-2011-t0/cell_t0_machines.csv.gz");
-    const TASKS_GZ: &[u8] = include_bytes!("../../data/google-2011-t0/cell_t0_tasks.csv.gz");
-    let bundled = |name, bytes| InputFile::embedded(&format!("google-2011-t0/{name}.gz"), bytes);
-    let (machines, tasks) = (bundled(MACHINES, MACHINES_GZ), bundled(TASKS, TASKS_GZ));
+    let (machines, tasks) = (bundled(MACHINES, MACHINES_GZ), bundled_tasks());
     // Pending tasks are not reported: the README of the bundled files has their number.
     let (machines, tasks) = read_files(&machines, &tasks, examiner, hash)?;
     snapshot::build(USER, machines, tasks, examiner)

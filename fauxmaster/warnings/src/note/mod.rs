@@ -97,6 +97,10 @@ pub enum Note {
         cut_count: usize,
         replicas_max: u32,
     },
+    /// Only the VMs that ran for most of an extract's days are read.
+    PartlyRunningVms { kept_count: usize, vm_count: usize },
+    /// Only the jobs whose requests are known are read.
+    JobsWithoutRequests { kept_count: usize, job_count: usize },
     /// Some services fit no machine.
     OversizedServices { service_count: usize, first: String },
     /// The jobs name partitions, but the machines do not.

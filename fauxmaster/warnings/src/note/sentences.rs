@@ -82,6 +82,13 @@ impl Note {
                 "{kept_count} of {job_count} jobs have usage on all {day_count} days and are kept; {cut_count} of them are \
                  cut to {replicas_max} replicas",
             ],
+            Self::PartlyRunningVms { .. } => &[
+                "{kept_count} of {vm_count} VMs ran for nine tenths of the 14 days from 9 August 2013, and are kept",
+            ],
+            Self::JobsWithoutRequests { .. } => &[
+                "{kept_count} of {job_count} jobs ran on the first day, so that their requests are known; the others are \
+                 left out",
+            ],
             Self::OversizedServices { .. } => {
                 &["services that fit no machine, left out: {service_count}, such as {first}"]
             }
