@@ -112,6 +112,14 @@ impl Probe {
         Self { harm_limits, hopeless_milli_cpu_us, ..self }
     }
 
+    /// Returns the same for a replay whose demand for CPU has no bound, as when a restarted task repeats its usage. This is
+    /// unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_unbounded_demand(self) -> Self {
+        Self { hopeless_milli_cpu_us: u128::MAX, ..self }
+    }
+
     /// Whether a replay that has ended had too few machines.
     pub(crate) fn has_failed(&self, all: &Collectors) -> bool {
         self.is_exceeded(all) || self.has_too_much_harm(all)

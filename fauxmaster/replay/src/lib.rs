@@ -60,6 +60,7 @@ pub mod steady;
 pub mod synthetic;
 mod tally;
 mod usage;
+mod usage_clock;
 mod waits;
 mod watch;
 mod watchdog;

@@ -54,6 +54,14 @@ impl Progress {
         self.act(life, acts).map(|act| act.work_us)
     }
 
+    /// Returns the time that the acts before the present one take if the task never waits; `None` for an endless task.
+    pub(crate) fn earlier_acts_us(&self, life: &Life, acts: &[Act]) -> Option<u64> {
+        let own = &acts[life.acts.start as usize..life.acts.end as usize];
+        let earlier = own.iter().take(self.act as usize);
+        let durations = earlier.map(|act| act.work_us + act.back_after_us.unwrap_or(0));
+        own.last()?.back_after_us.is_none().then(|| durations.sum())
+    }
+
     /// Returns what is left of an amount of work in the present act.
     pub(crate) fn left_of(&self, work_us: u64) -> u64 {
         work_us.saturating_add(self.added_us).saturating_sub(self.ran_us)

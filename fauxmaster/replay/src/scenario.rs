@@ -203,6 +203,9 @@ pub struct Scenario {
     /// Whether the usage that no table has is modelled even without reclamation.
     #[doc(hidden)]
     pub models_usage: bool,
+    /// Whether the measured usage of a batch task follows its progress, and not the trace's clock.
+    #[doc(hidden)]
+    pub usage_follows_progress: bool,
     /// The time at which the averages over time end, if the replay goes on after it. It has no effect within the warm-up.
     #[doc(hidden)]
     pub averages_end_us: Option<u64>,

@@ -10,6 +10,8 @@ use traces_model::keys::TaskKey;
 use traces_model::usage::Usage;
 use traces_model::usage::curves::usage_periods;
 
+use crate::usage_clock::ProgressClock;
+
 /// Share of the limits that each job of the usage sample of clusterdata-2011-2 (677 tasks, the first
 /// five minutes) used on average, in thousandths: CPU and memory. The data is Google's, under CC-BY
 /// 4.0.
@@ -104,17 +106,18 @@ const RHYTHM_PERMILLE: u64 = 200;
 /// Our guesses: CPU changes quickly, and memory hardly.
 const SCATTER_PERMILLE: [u64; 2] = [300, 20];
 
-/// Returns what the trace says that a task uses at a time, or else what the model says.
-pub(crate) fn measured_or_modelled(
-    measured: Option<&Usage>,
-    seed: u64,
+/// Returns what a table says that a task uses in the window that has a time. Without a `clock`, that of the trace counts.
+pub(crate) fn measured(
+    table: &Usage,
     task: TaskKey,
-    limit: [u64; 2],
+    clock: Option<ProgressClock>,
     time_us: u64,
-) -> [u64; 2] {
-    measured
-        .and_then(|it| it.of(crate::what_if::original(task), time_us))
-        .unwrap_or_else(|| of(seed, task, limit, time_us))
+) -> Option<[u64; 2]> {
+    let task = crate::what_if::original(task);
+    match clock {
+        Some(clock) => table.in_window_from(task, clock.reading_of_window(time_us)),
+        None => table.of(task, time_us),
+    }
 }
 
 /// Returns the integral of the CPU usage if each task runs from its submission until it is killed or the history ends. No
@@ -150,14 +153,20 @@ pub(crate) fn cpu_demand_at_most(history: &History) -> Option<u128> {
     Some(demand)
 }
 
-/// Returns the tasks whose usage is unknown when they arrive.
+/// Returns the tasks whose usage is unknown when they arrive, or at their recorded start if their usage `follows_progress`.
 #[must_use]
-pub fn tasks_without_usage(history: &History, usage: &Usage) -> Vec<cell::TaskId> {
+pub fn tasks_without_usage(
+    history: &History,
+    usage: &Usage,
+    follows_progress: bool,
+) -> Vec<cell::TaskId> {
     let mut tasks = Vec::new();
     let lives = history.lives.iter().zip(history.unhindered_us());
     for ((id, ..), (life, (arrival_us, _))) in history.cell.tasks().zip(lives) {
-        let curve = usage.curve(crate::what_if::original(life.key));
-        if life.has_run && arrival_us < curve.begin_us().unwrap_or(u64::MAX) {
+        let key = crate::what_if::original(life.key);
+        let start_us = usage.recorded_start_us(key).filter(|_| follows_progress);
+        let known_us = usage.curve(key).begin_us().unwrap_or(u64::MAX);
+        if life.has_run && start_us.unwrap_or(arrival_us) < known_us {
             tasks.push(id);
         }
     }

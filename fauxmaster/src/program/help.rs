@@ -78,7 +78,7 @@ const REPLAY: &[Group] = &[
     Group {
         heading: "Usage, overcommitment and task speed",
         common: "",
-        other: "usage usage-ratio band-ratio right-size reclaim scale auto-limits speeds speeds-relative-to cpu-contention",
+        other: "usage usage-clock usage-ratio band-ratio right-size reclaim scale auto-limits speeds speeds-relative-to cpu-contention",
     },
     Group {
         heading: "Search for the fewest machines",

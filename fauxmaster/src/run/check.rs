@@ -23,8 +23,9 @@ pub struct WarmUpTooLong {
 }
 
 /// The options that the recorded schedule can honour.
-const WITH_RECORDED: [&str; 14] = [
+const WITH_RECORDED: [&str; 15] = [
     "usage",
+    "usage-clock",
     "average-until",
     "check-invariants",
     "ignore-settings",

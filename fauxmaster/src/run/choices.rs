@@ -15,6 +15,17 @@ pub enum AveragesEnd {
     Arrivals,
 }
 
+/// The clock on which a batch job reads its measured usage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum UsageClock {
+    /// A job uses what the table has for the present time.
+    Trace,
+    /// A job uses what it used when it had done as much of its work.
+    Progress,
+}
+
 /// The state from which a replay begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

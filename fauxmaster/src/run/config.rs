@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::choices::{
     AfterEvictionName, AveragesEnd, ChildrenName, CommitName, ConflictsName, InitialState,
-    NeverRanName, PreemptionName, Preset, RackName, ReclaimName, RulesName,
+    NeverRanName, PreemptionName, Preset, RackName, ReclaimName, RulesName, UsageClock,
 };
 use super::queues;
 use super::renting::{AutoscalerName, PowerModelName};
@@ -189,6 +189,13 @@ pub struct RunConfig {
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Vec::is_empty", with = "super::usage::one_or_several")]
     pub usage: Vec<String>,
+    /// Clock on which batch jobs read their --usage [default: trace]
+    ///
+    /// With `progress`, a job that waits, restarts or slows down takes its usage along, counted from its recorded start.
+    /// Services always follow the trace's clock.
+    #[arg(long, value_enum, value_name = "CLOCK")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usage_clock: Option<UsageClock>,
     /// Set each arriving task's requests from its service's past usage.
     ///
     /// The CPU request is the `cpu` factor times a percentile (p1 to p99, or `peak`) of the past week's CPU usage.

@@ -10,7 +10,7 @@ use replay::{DecisionTime, Options, Scenario};
 use scheduler::UsageRatio;
 use traces::internal::TraceName;
 
-use super::choices::{AveragesEnd, CommitName, PreemptionName, Preset};
+use super::choices::{AveragesEnd, CommitName, PreemptionName, Preset, UsageClock};
 use super::config::POLICY;
 use super::values::{BandRatioArg, TimeArg};
 use super::{Run, RunConfig};
@@ -150,6 +150,7 @@ impl RunConfig {
         self.repair_time.take_if(|time| *time == super::services::REPAIR_TIME);
         self.preemption.take_if(|rule| *rule == PreemptionName::Policy);
         self.average_until.take_if(|end| *end == AveragesEnd::End);
+        self.usage_clock.take_if(|clock| *clock == UsageClock::Trace);
         self.cells.take_if(|count| *count == 1);
         let is_needed = self.needs_processors() || policies.iter().any(|it| chooses_nodes(it));
         self.per_processor = self.is_swf() && (self.per_processor || is_needed);

@@ -153,6 +153,7 @@ impl Run {
         scenario.has_cpu_contention = self.cpu_contention;
         scenario.checkpoint_every_us = micros(self.checkpoint_interval).try_into().ok();
         scenario.allows_bursts = self.right_size.is_some();
+        scenario.usage_follows_progress = self.usage_follows_progress();
         scenario.models_usage = self.has_usage_model();
         scenario.outages = self.outages();
         scenario.measures_exposure =

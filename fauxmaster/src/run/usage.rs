@@ -11,6 +11,7 @@ use traces::internal::{Sizes, size_with_usage};
 use warnings::Warning;
 
 use super::Run;
+use super::choices::UsageClock;
 use crate::work::Work;
 
 /// The value of `--usage` that stands for the trace's own table.
@@ -68,6 +69,10 @@ impl Run {
         self.reclaim.is_some() || self.has_usage_model()
     }
 
+    pub(super) fn usage_follows_progress(&self) -> bool {
+        self.usage_clock == Some(UsageClock::Progress)
+    }
+
     pub(super) fn harm_limits(&self) -> HarmLimits {
         HarmLimits {
             cpu_unserved: self.max_cpu_unserved.map(|share| share.billionths),
@@ -112,11 +117,10 @@ impl Run {
         }
         let (mut count, mut first_by_place) = (0, BTreeMap::new());
         work.each_placed(&mut |history, place_of| {
-            let tasks = history
-                .usage
-                .as_ref()
-                .or(for_metrics)
-                .map(|usage| tasks_without_usage(history, usage));
+            let tasks =
+                history.usage.as_ref().or(for_metrics).map(|usage| {
+                    tasks_without_usage(history, usage, self.usage_follows_progress())
+                });
             let tasks = tasks.unwrap_or_default();
             count += tasks.len();
             first_by_place.extend(
@@ -186,6 +190,11 @@ impl Run {
                 "{option} needs usage, and the trace has none: add --usage FILE"
             );
         }
+        ensure!(
+            !self.usage_follows_progress()
+                || work.recording.usage.as_ref().is_some_and(|usage| usage.has_curves()),
+            "--usage-clock progress needs a table of usage: add --usage FILE"
+        );
         ensure!(
             self.right_size.is_none() || !work.is_generated(),
             "--right-size: the jobs of a synthetic trace have no past"

@@ -188,6 +188,7 @@ impl Run {
         self.warn_of_missing_usage(work);
         work.follow_record(self.drain)?;
         work.scenario.checks_invariants = self.check_invariants;
+        work.scenario.usage_follows_progress = self.usage_follows_progress();
         self.end_averages(work);
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
         // A recording of any length can be described.

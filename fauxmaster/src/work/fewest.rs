@@ -33,7 +33,8 @@ impl Work {
         }
         let probe = probe(&self.recording, options, share.value(), MACHINES_MAX as usize)?
             .with_context(|| format!("--fewest-machines: no number of these machines has the resources that the tasks ask for{}", missing_resource(&self.recording.cell).unwrap_or_default()))?;
-        Ok(probe.within(self.harm_limits, &self.recording, options))
+        let probe = probe.within(self.harm_limits, &self.recording, options);
+        Ok(if self.scenario.usage_follows_progress { probe.with_unbounded_demand() } else { probe })
     }
 
     /// Returns the work on the machines that a search with this seed tries for a number.

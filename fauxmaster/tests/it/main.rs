@@ -51,3 +51,4 @@ mod speeds;
 mod streaming;
 mod tables;
 mod usage;
+mod usage_clock;

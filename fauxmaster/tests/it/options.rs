@@ -56,7 +56,7 @@ const ELSEWHERE: &str = "--trace --lenient --quiet --brief --full --policy --rec
     --migrate --migration-budget --fewest-machines --slurm-conf --ignore-settings --speeds --cpu-contention --checkpoint-interval \
     --catalogue --autoscaler --rent-after --spot-rate --spot-series --power-model --carbon --series-start --speeds-relative-to --check-invariants --attempts --rentals \
 --usage --right-size --max-cpu-unserved --max-memory-shortage --redeploy --spread-services --taint-gpu-nodes --whole-gpus \
---preemption --draw-priorities --average-until";
+--preemption --draw-priorities --average-until --usage-clock";
 
 pub(crate) fn sites() -> [Site; 4] {
     let mut random = ChaCha8Rng::seed_from_u64(1);

@@ -77,7 +77,8 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// The warnings that some release did not give yet for the same runs.
-const ADDED_LATER: [&str; 7] = [
+const ADDED_LATER: [&str; 8] = [
+    "usage_left_behind",
     "reading_doubt",
     "gpus_draw_no_power",
     "speeds_like_throughputs",

@@ -199,6 +199,10 @@ impl Warning {
                 "no usage is known at the arrival of {count:task}, first {first}; until a row says otherwise, such a task \
                  uses its whole request"
             }
+            Self::UsageLeftBehind { .. } => {
+                "{count:task} started earlier or later than recorded, first {first}, but usage stays on the trace's clock; \
+                 {--usage-clock=progress} lets it follow each batch job"
+            }
             Self::UsageNotRead => {
                 "the trace's usage is large and was not read: {--usage=trace} adds its metrics"
             }

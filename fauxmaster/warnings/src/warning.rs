@@ -285,6 +285,13 @@ pub enum Warning {
         /// The first task.
         first: String,
     },
+    /// Batch tasks ran at other times than recorded, while their usage stayed on the trace's clock.
+    UsageLeftBehind {
+        /// The number of tasks.
+        count: u64,
+        /// The first task.
+        first: String,
+    },
     /// The trace's own usage is too large to be read unasked.
     UsageNotRead,
     /// The trace's own usage cannot be read.

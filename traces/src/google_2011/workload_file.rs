@@ -23,8 +23,8 @@ use traces_model::keys::TaskKey;
 use traces_model::kinship::Kinship;
 use traces_model::scale::Scale;
 use traces_model::submissions::{TASK_COUNT_MAX, job_of_alike};
-use traces_model::usage::Usage;
 use traces_model::usage::curves::Curves;
+use traces_model::usage::{RecordedStart, Usage};
 use traces_tables::input::watch::{self, Aspect};
 use traces_tables::input::{self, InputFile};
 use warnings::Note;
@@ -131,6 +131,8 @@ struct Stored {
     log: Option<BatchLog>,
     #[serde(default, skip_serializing_if = "Curves::is_empty")]
     curves: Curves,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    usage_starts: Vec<RecordedStart>,
 }
 
 /// Job id, index, arrival, range of acts, repeated acts, whether the task ran, family.
@@ -276,6 +278,11 @@ impl Stored {
             requested_us: (*history.requested_us).clone(),
             log: Some(history.log.clone()).filter(|it| *it != BatchLog::default()),
             curves: history.usage.as_ref().map(|usage| usage.curves.clone()).unwrap_or_default(),
+            usage_starts: history
+                .usage
+                .as_ref()
+                .map(|usage| usage.starts.clone())
+                .unwrap_or_default(),
             fragments: history.usage.as_ref().map(|it| it.fragments.clone()).unwrap_or_default(),
             usage: history.usage.as_ref().map(|it| {
                 it.parts().map(|(at, key, used)| (at, key.job, key.index, used)).collect()
@@ -395,7 +402,9 @@ impl Stored {
         history.usage = if self.curves.is_empty() {
             usage.map(|it| Usage::of_parts(it).with_fragments(self.fragments).into())
         } else {
-            Some(Usage::of_curves(Some(self.curves).filter(Curves::is_sound)?).into())
+            let curves = Some(self.curves).filter(Curves::is_sound)?;
+            self.usage_starts.iter().all(|start| start.at_us < 1 << 56).then_some(())?;
+            Some(Usage::of_curves(curves).with_starts(self.usage_starts).into())
         };
         history.requested_us = self.requested_us.into();
         history.dependencies = self.dependencies;

@@ -80,7 +80,7 @@ fn draw_from(mut piece: Piece, part: &Part, numbering: &Numbering) -> Piece {
     let mut decisions = history.decisions.iter();
     piece.decision_ranks.retain(|_| decisions.next().and_then(decided).is_some());
     history.decisions = history.decisions.iter().filter_map(decided).collect();
-    history.log.starts = Default::default();
+    history.log.loosen_starts();
     history.absent = history.absent.iter().filter_map(|&id| machine(id)).collect();
     history.cell = cell;
     history.lives = lives;

@@ -7,6 +7,7 @@ use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::history::{DividedRow, History};
 use traces_model::usage::curves::{Assignment, Curves, TaskRange, UsageStep, without_repeats};
+use traces_model::usage::{RecordedStart, Usage};
 use traces_tables::mapped::mapping::whole_amount;
 use traces_tables::progress::{Step, Total};
 
@@ -87,16 +88,17 @@ pub(super) struct Assigner<'a> {
 }
 
 impl Assigner<'_> {
-    /// Returns the curves of all tasks that have samples, and tells how they compare with the jobs. `name` stands for the
+    /// Returns the usage of all tasks that have samples, and tells how it compares with the jobs. `name` stands for the
     /// files.
-    pub(super) fn curves(
+    pub(super) fn usage(
         &self,
         sizes: Sizes,
         name: &str,
         examiner: &mut Examiner,
-    ) -> Result<Curves, TraceError> {
+    ) -> Result<Usage, TraceError> {
         let mut comparison = Comparison::new(self.history);
-        let assigned = without_overlaps(self.recipes(&mut comparison)?);
+        let mut starts = Vec::new();
+        let assigned = without_overlaps(self.recipes(&mut comparison, &mut starts)?);
         let by_recipe = || assigned.chunk_by(|a, b| a.recipe == b.recipe);
         let subjects = by_recipe().flat_map(|same| &same[0].recipe.subjects);
         let step_count: u64 =
@@ -125,14 +127,20 @@ impl Assigner<'_> {
             step.add(same.len() as u64);
         }
         comparison.notes().into_iter().for_each(|note| examiner.tell(name, note));
-        Ok(match writer {
+        let curves = match writer {
             Some(writer) => Curves::stored(Arc::new(writer.finish()?), assignments),
             None => curves,
-        })
+        };
+        Ok(Usage::of_curves(curves).with_starts(starts))
     }
 
-    /// Returns the recipes of all tasks that have samples, and adds all tasks to the comparison.
-    fn recipes(&self, comparison: &mut Comparison<'_>) -> Result<Vec<Assigned>, TraceError> {
+    /// Returns the recipes of all tasks that have samples. Adds all tasks to the comparison, and the batch tasks with samples
+    /// to `starts`.
+    fn recipes(
+        &self,
+        comparison: &mut Comparison<'_>,
+        starts: &mut Vec<RecordedStart>,
+    ) -> Result<Vec<Assigned>, TraceError> {
         let log = &self.history.log;
         let mut assigned: Vec<Assigned> = Vec::new();
         // The samples of the last recipe in `assigned`.
@@ -155,6 +163,20 @@ impl Assigner<'_> {
                     size,
                     Some((&recipe.subjects, &samples)),
                 );
+
+                let task = tasks.range.first;
+                let is_batch = tasks.life.duration_us(&piece.acts).is_some()
+                    && !log.services.contains(&task.job);
+                // A task by which an elastic job may grow has no arrival.
+                if is_batch && arrival_us < u64::MAX {
+                    let at_us = tasks.recorded_start_us(log, arrival_us);
+                    if starts
+                        .last()
+                        .is_none_or(|last| last.task.job != task.job || last.at_us != at_us)
+                    {
+                        starts.push(RecordedStart { task, at_us });
+                    }
+                }
 
                 match assigned.last_mut() {
                     Some(last)

@@ -207,8 +207,7 @@ impl<'a> Comparison<'a> {
     /// Returns when tasks ran according to the trace; `None` if they did not, or are later versions of other tasks.
     fn recorded_run(&self, tasks: &Tasks<'_>, unhindered_us: Range<u64>) -> Option<Range<i64>> {
         let Range { start: arrival_us, end: end_us } = unhindered_us;
-        let start = self.history.log.start_of(tasks.range.first.job);
-        let start_us = start.map_or(arrival_us, |start| start.at_us.max(arrival_us));
+        let start_us = tasks.recorded_start_us(&self.history.log, arrival_us);
         let end_us = end_us.min(self.history.end_us).saturating_add(start_us - arrival_us);
         let counts =
             tasks.life.has_run && tasks.life.arrival != Arrival::ByUpdate && start_us < end_us;

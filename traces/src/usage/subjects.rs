@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cell::{Job, Resources};
 use serde::{Deserialize, Serialize};
 use traces_model::error::TraceError;
-use traces_model::history::{History, Life, TaskNumber};
+use traces_model::history::{Arrival, BatchLog, History, Life, TaskNumber};
 use traces_model::keys::TaskKey;
 use traces_model::usage::curves::TaskRange;
 
@@ -55,6 +55,20 @@ pub(super) struct Tasks<'a> {
     /// The number of the first task in the history that is visited.
     pub number: TaskNumber,
     pub life: &'a Life,
+}
+
+impl Tasks<'_> {
+    /// Returns when the tasks started according to the trace, or else `arrival_us`.
+    pub(super) fn recorded_start_us(&self, log: &BatchLog, arrival_us: u64) -> u64 {
+        match log.any_start_of(self.range.first.job) {
+            // A window has skipped the work that the tasks would have done if they had not waited.
+            Some(start) if self.life.arrival == Arrival::AtBeginning => {
+                start.at_us.max(arrival_us.saturating_add(start.waited_us))
+            }
+            Some(start) => start.at_us.max(arrival_us),
+            None => arrival_us,
+        }
+    }
 }
 
 /// Visits the whole history, or each piece of a long one, with its tasks.

@@ -9,7 +9,6 @@ use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_model::place::Place;
-use traces_model::usage::Usage;
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::{Choice, TableOptions};
 use traces_tables::progress::Step;
@@ -59,9 +58,9 @@ pub fn read_usage(
     let measured = reading.finish(samples, &name, &mut examiner)?;
 
     let assigner = Assigner { subjects: &subjects, measured: &measured, history, stream };
-    let curves = assigner.curves(sizes, &name, &mut examiner)?;
+    let usage = assigner.usage(sizes, &name, &mut examiner)?;
     history.sha256 = sha256;
-    history.usage = Some(Usage::of_curves(curves).into());
+    history.usage = Some(usage.into());
     history.examine(|of_trace| of_trace.absorb(examiner));
     Ok(())
 }

@@ -89,6 +89,9 @@ impl Check<'_> {
             Warning::DemandAssumed { .. } | Warning::TasksWithoutUsage { .. } => {
                 "give the measured usage in `usage`"
             }
+            Warning::UsageLeftBehind { .. } => {
+                "add `usage-clock: progress`, or a policy that delays jobs seems to save energy and overload"
+            }
             Warning::Oracle { .. } | Warning::QueueOracle { .. } => {
                 "take the results as a bound, which no real scheduler reaches"
             }

@@ -69,7 +69,7 @@ impl Controller for Reclamation {
                 let mut review = Review::new(self.estimator);
                 let commands = review.reservations(view, |task, kernel| {
                     let in_last_window_us = kernel.now_us() - 1;
-                    kernel.setup().usage(task, kernel.tasks()[task].limit(), in_last_window_us)
+                    kernel.usage(task, kernel.tasks()[task].limit(), in_last_window_us)
                 });
                 self.next_step = Step::EndReview(review);
                 Action::and_continue(commands)
@@ -90,7 +90,7 @@ impl Reclamation {
         let settled = |used, limit| self.estimator.next(0, used, limit, self.estimator.hold_ms, 0);
         let reserve = |task| {
             let limit = tasks[task].limit();
-            let used = view.setup().usage(task, limit, view.now_us());
+            let used = view.usage(task, limit, view.now_us());
             let ProposedReservation { milli_cpu, bytes } =
                 proposals.get(&tasks.id(task)).copied().unwrap_or_default();
             let reservation = CpuAndMemory {

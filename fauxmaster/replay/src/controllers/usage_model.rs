@@ -30,7 +30,7 @@ impl Controller for UsageModel {
         let mut usage = Vec::new();
         for (number, task) in (0..).zip(view.tasks().iter()) {
             let Phase::Running { machine, .. } = task.phase() else { continue };
-            let used = view.setup().usage(number, task.limit(), in_last_window_us);
+            let used = view.usage(number, task.limit(), in_last_window_us);
             usage.push(TaskUsage { machine, used });
         }
         view.measure_machines(usage);
@@ -67,7 +67,7 @@ mod tests {
 
                 for task in running {
                     let limit = bench.kernel.tasks()[task].limit();
-                    let used = bench.kernel.setup().usage(task, limit, window * WINDOW_US);
+                    let used = bench.kernel.usage(task, limit, window * WINDOW_US);
                     assert!(used.milli_cpu > 0);
                     expected_milli_cpu_us += u128::from(used.milli_cpu * WINDOW_US);
                 }

@@ -8,6 +8,7 @@
 //! | `agenda`, `tasks`, `machines`, `handover`, `pod_budgets`, `relations`, `work` | the state; each is a type that knows no kernel |
 //! | `command`, `apply`, `checks`, `view` | the interface to controllers |
 //! | `transitions` | the changes of state |
+//! | `usage` | what a task uses at a time |
 //! | `session`, `timeline`, `services`, `stakes` | what the scheduler and its hooks are told |
 //! | `books` | events, records, samples and the report, which change no decision |
 //! | `begin`, `pause`, `saved` | the first state, and the state between two stretches |
@@ -34,6 +35,7 @@ mod stakes;
 pub(crate) mod tasks;
 mod timeline;
 mod transitions;
+mod usage;
 pub(crate) mod view;
 pub(crate) mod work;
 
@@ -134,6 +136,8 @@ pub(crate) struct Record {
     pub usage_read_us: u64,
     #[serde(default)]
     pub counted_windows: BTreeMap<usize, Counted>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shifted_tasks: Option<usage::ShiftedTasks>,
     pub jobs: Jobs,
     pub collectors: Collectors,
     /// The collectors as they were at [`Scenario::averages_end_us`](crate::Scenario), once that time has come.
@@ -361,6 +365,9 @@ impl Kernel<'_, '_> {
     fn show(&self, number: TaskNumber) {
         if let Some(timeline) = &self.timeline {
             timeline.show_task(&self.setup, &self.tasks, number, self.work_of(number));
+            if let Some(clock) = self.usage_clock(number) {
+                timeline.show_usage_clock(self.setup.life(number).key, clock);
+            }
         }
         if let Some(stakes) = &self.stakes {
             stakes.show(&self.setup, &self.tasks, number, self.work_of(number));
@@ -370,7 +377,7 @@ impl Kernel<'_, '_> {
     /// Hides a task from the policy that neither waits nor runs any more.
     fn hide(&self, number: TaskNumber) {
         if let Some(timeline) = &self.timeline {
-            timeline.hide_task(self.tasks.id(number));
+            timeline.hide_task(self.tasks.id(number), self.setup.life(number).key);
         }
         if let Some(stakes) = &self.stakes {
             stakes.hide(self.tasks.id(number));

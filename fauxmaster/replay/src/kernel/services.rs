@@ -18,7 +18,7 @@ use traces_model::usage::job_peaks::JobPeaks;
 use super::Setup;
 use crate::tally::CpuAndMemory;
 use crate::usage::{self, WINDOW_US};
-use crate::what_if::original_job;
+use crate::what_if::{original, original_job};
 
 const HOUR_US: u64 = HOUR_S * 1_000_000;
 
@@ -94,6 +94,12 @@ impl PastUsage {
         for task in first_tasks(history) {
             let number = history.number(task);
             let key = setup.life(number).key;
+            // On the trace's clock, the past of a job that has waited would be its future.
+            let start_us =
+                measured.as_ref().and_then(|usage| usage.recorded_start_us(original(key)));
+            if setup.scenario.usage_follows_progress && start_us.is_some() {
+                continue;
+            }
             // The model draws another usage for each copy of a job.
             let id = if is_modelled { key.job } else { original_job(key.job) };
             series_of_job[task.job.index()] = Some(*numbers.entry(id).or_insert_with(|| {

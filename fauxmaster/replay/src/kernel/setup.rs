@@ -13,7 +13,6 @@ use crate::options::Options;
 use crate::scenario::Scenario;
 use crate::speeds::classes::Classes;
 use crate::tally::CpuAndMemory;
-use crate::usage;
 use crate::what_if::original_job;
 
 /// The input of a stretch.
@@ -138,24 +137,6 @@ impl<'a> Setup<'a> {
     /// Returns the limits that the trace has for a task.
     pub(crate) fn submitted_limit(&self, task: TaskId) -> CpuAndMemory {
         self.submitted.cell.task(task).limit.into()
-    }
-
-    /// Returns the measured or modelled usage at a time of a task that was submitted with these limits.
-    pub(crate) fn usage(
-        &self,
-        number: TaskNumber,
-        limit: CpuAndMemory,
-        at_us: u64,
-    ) -> CpuAndMemory {
-        let measured = self.history.usage.as_deref();
-        usage::measured_or_modelled(
-            measured,
-            self.options.seed,
-            self.life(number).key,
-            limit.into(),
-            at_us,
-        )
-        .into()
     }
 
     /// Whether a model supplies the usage that no table has.

@@ -1,5 +1,6 @@
 //! The past and the present of the cell as the hooks of a policy see them.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
 use cell::TaskId;
@@ -17,11 +18,14 @@ use super::work::WorkCounter;
 use crate::records::{JobRecord, seconds};
 use crate::speeds::classes::Classes;
 use crate::usage::{self, WINDOW_US};
+use crate::usage_clock::ProgressClock;
 use crate::what_if::original_job;
 
 /// The writing end of the timeline that the scheduler's snapshot shares with hooks.
 pub(super) struct HookTimeline {
     shared: Arc<RwLock<Timeline>>,
+    /// The clocks of the tasks whose usage follows their progress, in a replay that has any.
+    usage_clocks: Option<Arc<RwLock<BTreeMap<TaskKey, ProgressClock>>>>,
     /// From when on the states of the machines are out of date.
     machines_outdated_us: u64,
 }
@@ -44,19 +48,23 @@ impl HookTimeline {
 
         let measured = history.usage.clone();
         let seed = setup.options.seed;
+        let usage_clocks: Option<Arc<RwLock<BTreeMap<TaskKey, ProgressClock>>>> =
+            setup.scenario.usage_follows_progress.then(Arc::default);
+        let clocks = usage_clocks.clone();
         timeline.usage = Some(Box::new(move |(job, index), limit, window| {
-            usage::measured_or_modelled(
-                measured.as_deref(),
-                seed,
-                TaskKey { job, index },
-                limit,
-                window * WINDOW_US,
-            )
+            let (key, at_us) = (TaskKey { job, index }, window * WINDOW_US);
+            let clock = clocks.as_ref().and_then(|clocks| {
+                clocks.read().unwrap_or_else(PoisonError::into_inner).get(&key).copied()
+            });
+            measured
+                .as_deref()
+                .and_then(|table| usage::measured(table, key, clock, at_us))
+                .unwrap_or_else(|| usage::of(seed, key, limit, at_us))
         }));
 
         let shared = Arc::new(RwLock::new(timeline));
         snapshot.set_timeline(Arc::clone(&shared));
-        Self { shared, machines_outdated_us: 0 }
+        Self { shared, usage_clocks, machines_outdated_us: 0 }
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, Timeline> {
@@ -104,8 +112,17 @@ impl HookTimeline {
         self.write().tasks.insert(id, past);
     }
 
-    pub(super) fn hide_task(&self, id: TaskId) {
+    pub(super) fn show_usage_clock(&self, key: TaskKey, clock: ProgressClock) {
+        if let Some(clocks) = &self.usage_clocks {
+            clocks.write().unwrap_or_else(PoisonError::into_inner).insert(key, clock);
+        }
+    }
+
+    pub(super) fn hide_task(&self, id: TaskId, key: TaskKey) {
         self.write().tasks.remove(&id);
+        if let Some(clocks) = &self.usage_clocks {
+            clocks.write().unwrap_or_else(PoisonError::into_inner).remove(&key);
+        }
     }
 
     /// Adds a closed job to the finished ones, unless it was censored. `key` is its id in the trace.

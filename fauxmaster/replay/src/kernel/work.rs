@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::metrics::event::{Clock, Worked};
 use crate::progress::Progress;
 use crate::speeds::classes::Class;
+use crate::usage_clock::ProgressClock;
 
 /// The longest time that the rest of a segment takes, however slow its task is: a century.
 const LEFT_US_MAX: f64 = 3.2e15;
@@ -105,6 +106,13 @@ pub(crate) struct WorkCounter {
     /// The effort since the task's last checkpoint.
     #[serde(alias = "unsaved_us")]
     unsaved: Effort,
+    /// If usage follows progress: the work from the beginning of a window of usage up to `counted_until_us`.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub work_in_window_us: u64,
+}
+
+const fn is_zero(time_us: &u64) -> bool {
+    *time_us == 0
 }
 
 fn scaled(time_us: u64, factor: f64) -> u64 {
@@ -156,6 +164,25 @@ impl WorkCounter {
     pub(super) fn unsaved(&self, progress: &Progress) -> Unsaved {
         let pause_left_us = progress.added_us.saturating_sub(self.paused_us);
         Unsaved { since_us: self.counted_until_us + pause_left_us, time_us: self.unsaved.time_us }
+    }
+
+    /// Returns the clock of a task that has run since `since_us`, in a segment whose first reading is `segment_us`.
+    pub(super) fn clock(
+        &self,
+        progress: &Progress,
+        since_us: u64,
+        segment_us: u64,
+    ) -> ProgressClock {
+        let attempt_us = self.counted_until_us.saturating_sub(since_us);
+        let active_us = (progress.ran_us + attempt_us).saturating_sub(self.paused_us);
+        let reading_us = segment_us + active_us.saturating_add_signed(self.saved_us);
+        ProgressClock {
+            at_us: self.counted_until_us,
+            reading_us,
+            pause_us: progress.added_us.saturating_sub(self.paused_us),
+            speed: self.speed.current(),
+            window_reading_us: reading_us.saturating_sub(self.work_in_window_us),
+        }
     }
 
     /// Returns the effort of the last `time_us` of running at the current speed.

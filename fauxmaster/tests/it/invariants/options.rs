@@ -148,7 +148,7 @@ fn chance(name: &str, workload: &Workload) -> f64 {
         "rules" | "migrate" | "speeds" | "gang-rack" | "after-eviction" | "spot-rate" => 0.3,
         "thresholds" | "half-life" | "weights" | "budget" | "reclaim" => 0.25,
         "start-delay" | "grace-period" | "pass-every" | "schedulers" | "preemption" => 0.25,
-        "usage" | "right-size" | "repair-time" => 0.4,
+        "usage" | "usage-clock" | "right-size" | "repair-time" => 0.4,
         "max-cpu-unserved" | "max-memory-shortage" => 0.8,
         "fewest-machines" | "machine-mtbf" => 0.2,
         "recorded" | "until" | "for" | "from" | "cells" | "preset" => 0.04,

@@ -129,8 +129,12 @@ impl Tables {
         if run.usage.iter().any(|usage| usage != "model")
             && run.autoscaling().is_none()
             && report.metrics.value("cpu_unserved").is_some()
+            && let Some(delays_us) = match run.usage_clock {
+                Some(_) => super::harm::delays_us(&self.attempts, history, report.end_s),
+                None => Some(vec![0; self.attempts.len()]),
+            }
         {
-            let harm = super::harm::of_attempts(&self.attempts, history, report.end_s);
+            let harm = super::harm::of_attempts(&self.attempts, &delays_us, history, report.end_s);
             check("cpu_unserved", harm.unserved_share)?;
             check("cpu_shortages", harm.shortage_count as f64)?;
         }

@@ -102,8 +102,9 @@ impl Dice {
                 writeln!(table, "{name},{time},{}.{},{ram}Gi", cpu / 10, cpu % 10).unwrap();
             }
         }
+        let clock = if table.len().is_multiple_of(3) { "trace" } else { "progress" };
         fs::write(folder.join("usage.csv"), table).unwrap();
-        format!(" --usage {}/usage.csv", folder.display())
+        format!(" --usage {}/usage.csv --usage-clock {clock}", folder.display())
     }
 
     /// Returns the options that name a trace or a part of it.

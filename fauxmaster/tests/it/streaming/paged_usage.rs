@@ -43,6 +43,7 @@ fn every_reader_of_usage_gets_the_same_from_disk() {
         ("--auto-limits --reclaim medium", None),
         ("--fewest-machines --max-cpu-unserved 5%", None),
         ("--from 5h", Some(1)),
+        ("--usage-clock progress --cpu-contention --load 1.5", Some(1)),
     ] {
         let run = resolve(&format!(
             "--trace jobs:{folder}/machines.csv,{folder}/jobs.csv --usage {folder}/usage.csv {options}"

@@ -64,6 +64,10 @@ pub struct BatchLog {
     #[serde(default)]
     #[doc(hidden)]
     pub replacement_pods: Arc<[ReplacementPod]>,
+    /// The recorded starts that make no schedule, by ascending id. They still say when a job's usage was measured.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub loose_starts: Arc<[Start]>,
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
     #[doc(hidden)]
@@ -147,6 +151,22 @@ impl BatchLog {
         self.starts.binary_search_by_key(&job, |it| it.job).ok().map(|at| &self.starts[at])
     }
 
+    /// Returns the recorded start of a job, even if the starts make no schedule.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn any_start_of(&self, job: u64) -> Option<&Start> {
+        let loose = || self.loose_starts.binary_search_by_key(&job, |start| start.job).ok();
+        self.start_of(job).or_else(|| Some(&self.loose_starts[loose()?]))
+    }
+
+    /// Gives up the recorded schedule, while a trace is read.
+    #[doc(hidden)]
+    pub fn loosen_starts(&mut self) {
+        if !self.starts.is_empty() {
+            self.loose_starts = std::mem::take(&mut self.starts);
+        }
+    }
+
     /// Returns the row of a task that is a part of a divided one.
     #[doc(hidden)]
     #[must_use]
@@ -195,9 +215,10 @@ impl BatchLog {
     #[doc(hidden)]
     pub fn set_starts(&mut self, mut starts: Vec<Start>, ran_count: usize) -> Option<Note> {
         let (count, is_enough) = (starts.len(), starts.len() * 10 >= ran_count * 9);
-        if is_enough {
-            starts.sort_unstable_by_key(|it| it.job);
-            self.starts = starts.into();
+        starts.sort_unstable_by_key(|it| it.job);
+        self.starts = starts.into();
+        if !is_enough {
+            self.loosen_starts();
         }
         (1..ran_count).contains(&count).then(|| Note::MissingStarts {
             job_count: ran_count - count,

@@ -35,9 +35,21 @@ pub struct Usage {
     #[serde(default)]
     #[doc(hidden)]
     pub curves: Curves,
+    /// When the batch tasks that have curves started, by ascending task.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub starts: Vec<RecordedStart>,
     /// The windows as curves, once a replay has asked for them.
     #[serde(skip)]
     curves_of_windows: OnceLock<Curves>,
+}
+
+/// The recorded start of a batch task, which also holds for the later tasks of its job that have none. This is unstable.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RecordedStart {
+    pub task: TaskKey,
+    pub at_us: u64,
 }
 
 /// A task with the CPU and the memory that it used in a window, in [`PARTS_OF_ONE`].
@@ -148,6 +160,22 @@ impl Usage {
         Self { curves: curves.sorted(), ..Self::default() }
     }
 
+    #[doc(hidden)]
+    pub fn with_starts(self, mut starts: Vec<RecordedStart>) -> Self {
+        starts.sort_unstable();
+        starts.shrink_to_fit();
+        Self { starts, ..self }
+    }
+
+    /// Returns the time at which a batch task's curve describes its start; `None` for other tasks. This is unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn recorded_start_us(&self, task: TaskKey) -> Option<u64> {
+        let next = self.starts.partition_point(|start| start.task <= task);
+        let last = self.starts[..next].last()?;
+        (last.task.job == task.job).then_some(last.at_us)
+    }
+
     /// Whether the usage was given as curves, and not as a trace's own table of windows. This is unstable.
     #[doc(hidden)]
     #[must_use]
@@ -240,15 +268,21 @@ impl Usage {
         self.means.len()
     }
 
+    /// Returns the mean milli-CPU and the peak bytes of a task's curve in a window that may begin at any time. This is
+    /// unstable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_window_from(&self, task: TaskKey, from_us: TimeUs) -> Option<[u64; 2]> {
+        let window = summarize(self.curves.of(task), from_us, from_us.saturating_add(WINDOW_US))?;
+        Some([window.milli_cpu, window.bytes])
+    }
+
     /// Returns the milli-CPU and the bytes that a task used at a time. If it did not run then, these
     /// are its means; `None` if it has no rows.
     #[must_use]
     pub fn of(&self, task: TaskKey, time: TimeUs) -> Option<[u64; 2]> {
         if self.has_curves() {
-            let from_us = time - time % WINDOW_US;
-            let window =
-                summarize(self.curves.of(task), from_us, from_us.saturating_add(WINDOW_US))?;
-            return Some([window.milli_cpu, window.bytes]);
+            return self.in_window_from(task, time - time % WINDOW_US);
         }
         let now = self.windows.get(&(time / WINDOW_US)).and_then(|tasks| {
             let at = tasks.binary_search_by_key(&task, |(task, _)| *task).ok()?;

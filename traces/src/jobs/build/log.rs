@@ -25,8 +25,8 @@ pub(super) fn of(
     log.origin_us = origin_us;
     let has_accounts = jobs.accounts.all.len() > 1;
     // The rows of a service start one by one.
-    let has_starts =
-        jobs.has_waits && !jobs.rows.iter().any(|job| job.service > 0 && !job.is_component);
+    let is_of_service = |job: &JobRow| job.service > 0 && !job.is_component;
+    let has_schedule = jobs.has_waits && !jobs.rows.iter().any(|job| is_of_service(&job));
 
     let (mut account_of, mut profiles) = (Vec::new(), Vec::new());
     let (mut starts, mut ran_count) = (Vec::new(), 0);
@@ -43,7 +43,7 @@ pub(super) fn of(
             jobs.remark(examiner, FindingKind::ClippedValue, rows, &job);
         }
 
-        if has_starts && job.run() != Run::Never && leader == position {
+        if jobs.has_waits && !is_of_service(&job) && job.run() != Run::Never && leader == position {
             ran_count += 1;
             let end_us =
                 |other: Cow<'_, JobRow>| other.end.or_else(|| Some(other.start? + other.duration?));
@@ -66,7 +66,11 @@ pub(super) fn of(
         log.kinds = jobs.kinds.all.clone().into();
         log.profiles = BTreeMap::from_iter(profiles).into();
     }
-    log.set_starts(starts, ran_count).into_iter().for_each(|note| examiner.tell(&jobs.file, note));
+    match log.set_starts(starts, ran_count) {
+        _ if !has_schedule => log.loosen_starts(),
+        Some(note) => examiner.tell(&jobs.file, note),
+        None => {}
+    }
     log
 }
 

@@ -129,7 +129,8 @@ impl Catalogue {
         history
             .outside
             .retain(|it| matches!(it.what, What::Submit(_) | What::Kill(_) | What::Update(..)));
-        (history.absent, history.decisions, history.log.starts) = Default::default();
+        (history.absent, history.decisions) = Default::default();
+        history.log.loosen_starts();
         keep_spare_out(history);
         if let Some(note) = self.size_warning(&history.cell) {
             history.examine(|examiner| examiner.tell_of_option("catalogue", note));

@@ -26,7 +26,7 @@ pub(super) fn usage_by_job(kernel: &Kernel<'_, '_>) -> BTreeMap<JobKey, JobUse> 
 
         let key = setup.life(number).key;
         let submitted = setup.submitted_limit(kernel.tasks().id(number));
-        let demand = setup.usage(number, submitted, kernel.now_us() - 1);
+        let demand = kernel.usage(number, submitted, kernel.now_us() - 1);
         let job = jobs
             .entry(JobKey {
                 id: key.job,

@@ -8,8 +8,6 @@ use traces_model::history::TaskNumber;
 use super::{Runner, running_on};
 use crate::kernel::{Kernel, Setup};
 use crate::speeds::cpu::{self, Claim};
-use crate::tally::CpuAndMemory;
-use crate::what_if::original;
 
 /// Whether the demands for CPU, and so the speeds, change with each window of usage.
 pub(super) fn follows_usage(setup: &Setup<'_>) -> bool {
@@ -69,12 +67,9 @@ fn demand_milli_cpu(number: TaskNumber, kernel: &Kernel<'_, '_>) -> u64 {
     let setup = kernel.setup();
     let limit = setup.submitted_limit(kernel.tasks().id(number));
     let used = if models_usage(setup) {
-        setup.usage(number, limit, kernel.now_us())
+        kernel.usage(number, limit, kernel.now_us())
     } else {
-        let key = original(setup.life(number).key);
-        let measured =
-            setup.history.usage.as_ref().and_then(|usage| usage.of(key, kernel.now_us()));
-        measured.map_or(limit, CpuAndMemory::from)
+        kernel.measured_usage(number, kernel.now_us()).unwrap_or(limit)
     };
     capped(used.milli_cpu, limit.milli_cpu, setup)
 }

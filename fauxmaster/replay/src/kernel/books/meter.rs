@@ -131,13 +131,16 @@ impl Reading {
         let mut milli_gpus = 0;
         for task in kernel.tasks_on(machine).filter(|&task| kernel.tasks[task].is_running()) {
             let key = original(kernel.setup.life(task).key);
-            let measured = history.usage.as_ref().and_then(|usage| usage.cores(key, at_us));
+            let clock = kernel.usage_clock(task);
+            let reading_us = clock.map_or(at_us, |clock| clock.reading_at(at_us));
+            let measured = history.usage.as_ref().and_then(|usage| usage.cores(key, reading_us));
             let (cores, until_us) = measured.unwrap_or_else(|| {
                 let begin_us = history.usage.as_ref().and_then(|usage| usage.curve(key).begin_us());
                 (kernel.tasks[task].load.milli_cpu as f64 / 1e3, begin_us.unwrap_or(u64::MAX))
             });
             milli_gpus += kernel.tasks[task].load.milli_gpu;
             micro_cores += (cores * 1e6).round() as u128;
+            let until_us = clock.map_or(until_us, |clock| clock.time_of(until_us).max(at_us + 1));
             self.valid_until_us = self.valid_until_us.min(until_us);
         }
 

@@ -13,6 +13,7 @@ use crate::kernel::tasks::Phase;
 use crate::kernel::{Kernel, Setup};
 use crate::metrics::event::Event;
 use crate::tally::CpuAndMemory;
+use crate::usage_clock::ProgressClock;
 use crate::what_if::original;
 
 /// The time between two readings. A search for the fewest machines can give up after each reading.
@@ -28,11 +29,13 @@ pub(super) struct UsageMeter {
     up_since_us: BTreeMap<MachineId, u64>,
 }
 
-/// A time in which a task ran on one machine with one request.
+/// A time in which a task ran on one machine with one request and one clock.
 struct Stay {
     task: TaskNumber,
     request: CpuAndMemory,
     running_us: Range<u64>,
+    /// `None` for the trace's clock.
+    clock: Option<Box<ProgressClock>>,
 }
 
 impl UsageMeter {
@@ -53,10 +56,11 @@ impl Kernel<'_, '_> {
         self.record.usage_read_us.max(self.clock().warm_us)..self.now_us
     }
 
-    /// Has to be called before a task stops, or goes on with another request or in another row.
+    /// Has to be called before a task stops, or goes on with another request, another clock or in another row.
     #[inline]
     pub(in crate::kernel) fn end_stay(&mut self, task: TaskNumber, goes_on: bool) {
         let unread_us = self.unread_us();
+        let clock = self.usage_clock(task).map(Box::new);
         let Some(meter) = &mut self.books.usage_meter else { return };
         let Phase::Running { since_us, machine } = self.tasks[task].phase() else { return };
 
@@ -71,6 +75,7 @@ impl Kernel<'_, '_> {
                 task,
                 request: self.tasks[task].limit(),
                 running_us,
+                clock,
             });
         }
     }
@@ -122,9 +127,13 @@ impl Kernel<'_, '_> {
         let Some(meter) = &mut self.books.usage_meter else { return };
         let mut harm = Harm::default();
         for (machine, stays) in std::mem::take(&mut meter.stays) {
-            for Stay { task, request, running_us } in stays {
+            for Stay { task, request, running_us, clock } in stays {
                 let curve = meter.usage.curve(original(self.setup.life(task).key));
-                machine_usage.add_task(running_us.clone(), &curve.around(&running_us), request);
+                let steps = match clock {
+                    Some(clock) => clock.steps_within(curve, &running_us).into(),
+                    None => curve.around(&running_us),
+                };
+                machine_usage.add_task(running_us, &steps, request);
             }
             let capacity = &self.setup.history.cell.machine(machine).capacity;
             let counted = self.record.counted_windows.entry(machine.index()).or_default();

@@ -103,6 +103,11 @@ fn about_tasks(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<Warning> {
         });
     }
 
+    if let Some(shifted) = &kernel.record.shifted_tasks {
+        warnings
+            .push(Warning::UsageLeftBehind { count: shifted.count, first: shifted.first.clone() });
+    }
+
     let abandoned_count: u64 =
         kernel.record.collectors.schedulers.0.iter().map(|class| class.abandoned_count).sum();
     if abandoned_count > 0 {

@@ -32,6 +32,7 @@ impl Kernel<'_, '_> {
 
         self.add_demand(number);
         self.begin_work(number, machine);
+        self.begin_usage_clock(number);
         self.expect_events_of_attempt(number);
     }
 
@@ -65,6 +66,7 @@ impl Kernel<'_, '_> {
 
     /// Lets a running task keep its room and do no work for a time.
     pub(in crate::kernel) fn pause_task(&mut self, number: TaskNumber, pause_us: u64) {
+        self.end_usage_clock(number);
         self.count_work(number);
         let task = &mut self.tasks[number];
         task.progress.add_pause(pause_us, task.attempt_us(self.now_us));

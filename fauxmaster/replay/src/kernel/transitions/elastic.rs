@@ -44,6 +44,7 @@ impl Kernel<'_, '_> {
         let old_members = &all[..self.tasks.elastic_size(job) as usize];
         let first = all[0];
         for &number in old_members {
+            self.end_usage_clock(number);
             self.count_work(number);
         }
 

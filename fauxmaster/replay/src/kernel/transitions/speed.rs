@@ -23,6 +23,7 @@ impl Kernel<'_, '_> {
     }
 
     pub(in crate::kernel) fn set_speed(&mut self, number: TaskNumber, speed: Speed, size: JobSize) {
+        self.end_usage_clock(number);
         self.count_work(number);
         self.work[number as usize].speed = speed;
         self.work[number as usize].size = size;

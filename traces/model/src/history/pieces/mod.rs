@@ -81,7 +81,8 @@ impl Piece {
 
     /// Does the same as [`History::begin_at`], and forgets the recorded schedule, which belongs to another beginning.
     pub fn begin_at(&mut self, from_us: u64) {
-        (self.history.decisions, self.history.log.starts) = Default::default();
+        self.history.decisions = Default::default();
+        self.history.log.loosen_starts();
         let new_numbers = self.history.begin_and_renumber(from_us);
         self.retain_folds(&new_numbers);
     }

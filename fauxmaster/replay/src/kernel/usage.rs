@@ -1,0 +1,125 @@
+//! What a task uses at a time of the replay: on the trace's clock, or on a clock that follows the task's progress.
+
+use serde::{Deserialize, Serialize};
+use traces_model::history::TaskNumber;
+
+use super::Kernel;
+use super::tasks::Phase;
+use crate::tally::CpuAndMemory;
+use crate::usage::{self, WINDOW_US};
+use crate::usage_clock::ProgressClock;
+use crate::what_if::original;
+
+/// A start counts as recorded if it differs by at most this share of the task's work, and by at most a window. Our choice.
+const SHIFT_PERCENT_MAX: u64 = 1;
+
+/// The batch tasks that have read their usage on the trace's clock although they ran at other times than recorded.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ShiftedTasks {
+    pub count: u64,
+    /// The name of the first one.
+    pub first: String,
+}
+
+impl Kernel<'_, '_> {
+    /// Returns the measured or modelled usage, in the window that has a time, of a task that was submitted with these limits.
+    pub(crate) fn usage(
+        &self,
+        number: TaskNumber,
+        limit: CpuAndMemory,
+        at_us: u64,
+    ) -> CpuAndMemory {
+        self.measured_usage(number, at_us).unwrap_or_else(|| {
+            let key = self.setup.life(number).key;
+            usage::of(self.setup.options.seed, key, limit.into(), at_us).into()
+        })
+    }
+
+    /// Returns the measured usage of a task in the window that has a time.
+    pub(crate) fn measured_usage(&self, number: TaskNumber, at_us: u64) -> Option<CpuAndMemory> {
+        let (table, key) = (self.setup.history.usage.as_deref()?, self.setup.life(number).key);
+        usage::measured(table, key, self.usage_clock(number), at_us).map(CpuAndMemory::from)
+    }
+
+    /// Returns the clock of a task's usage; `None` if that is the trace's clock.
+    #[inline]
+    pub(super) fn usage_clock(&self, number: TaskNumber) -> Option<ProgressClock> {
+        self.setup.scenario.usage_follows_progress.then(|| self.progress_clock(number))?
+    }
+
+    /// Returns the clock that follows a task's progress; `None` unless it is a batch task with measured usage.
+    fn progress_clock(&self, number: TaskNumber) -> Option<ProgressClock> {
+        let (history, life) = (self.setup.history, self.setup.life(number));
+        let start_us = history.usage.as_ref()?.recorded_start_us(original(life.key))?;
+        let task = &self.tasks[number];
+        let segment_us = start_us + task.progress.earlier_acts_us(life, &history.acts)?;
+
+        let Phase::Running { since_us, .. } = task.phase() else {
+            let reading_us = segment_us + task.progress.work_done_us();
+            return Some(ProgressClock {
+                at_us: self.now_us,
+                reading_us,
+                pause_us: 0,
+                speed: 0.0,
+                window_reading_us: reading_us,
+            });
+        };
+        let Some(counter) = self.work_of(number) else {
+            let reading_us = segment_us + task.progress.work_done_us();
+            return Some(ProgressClock {
+                at_us: since_us,
+                reading_us,
+                pause_us: task.progress.pause_left_us(),
+                speed: 1.0,
+                window_reading_us: reading_us.saturating_sub(since_us % WINDOW_US),
+            });
+        };
+        Some(counter.clock(&task.progress, since_us, segment_us))
+    }
+
+    /// Has to be called before a running task pauses or changes its speed.
+    #[inline]
+    pub(super) fn end_usage_clock(&mut self, number: TaskNumber) {
+        let Some(clock) = self.usage_clock(number) else { return };
+        let Phase::Running { machine, .. } = self.tasks[number].phase() else { return };
+        self.end_stay(number, true);
+        self.books.machine_changed(machine);
+        if let Some(counter) = self.work.get_mut(number as usize) {
+            counter.work_in_window_us =
+                clock.reading_at(self.now_us).saturating_sub(clock.reading_of_window(self.now_us));
+        }
+    }
+
+    /// Has to be called when a task has begun an attempt, before anybody reads its usage.
+    #[inline]
+    pub(super) fn begin_usage_clock(&mut self, number: TaskNumber) {
+        if !self.setup.scenario.usage_follows_progress {
+            return self.note_if_shifted(number);
+        }
+        if let Some(counter) = self.work.get_mut(number as usize) {
+            counter.work_in_window_us = self.now_us % WINDOW_US;
+        }
+    }
+
+    /// Counts a batch task that starts at another time than recorded, unless its usage is the same at all later times.
+    fn note_if_shifted(&mut self, number: TaskNumber) {
+        let (history, life) = (self.setup.history, self.setup.life(number));
+        let Some(usage) = &history.usage else { return };
+        let Some(clock) = self.progress_clock(number) else { return };
+        let task = &self.tasks[number];
+        let work_us = task.progress.work_us(life, &history.acts).unwrap_or(0);
+        let tolerance_us = (work_us / 100 * SHIFT_PERCENT_MAX).min(WINDOW_US);
+        if task.log.is_shifted || clock.reading_us.abs_diff(self.now_us) <= tolerance_us {
+            return;
+        }
+        let earlier_us = clock.reading_us.min(self.now_us);
+        let steps = usage.curve(original(life.key)).around(&(earlier_us..earlier_us + 1));
+        if steps.last().is_none_or(|last| last.time_us <= earlier_us) {
+            return;
+        }
+
+        let first = || ShiftedTasks { count: 0, first: self.tasks.name(number) };
+        self.record.shifted_tasks.get_or_insert_with(first).count += task.load.count;
+        self.tasks[number].log.is_shifted = true;
+    }
+}
