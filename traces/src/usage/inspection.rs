@@ -134,9 +134,13 @@ impl Inspection<'_, '_> {
     }
 
     fn ask_for_resource(&self) -> TraceError {
-        let problem = "nothing says whether its values are CPU or memory: put `cpu` or `memory` in the file's name, or add \
-            --columns usage.cpu=value for CPU, and usage.ram=value for memory";
-        TraceError::Unreadable { file: self.file.label.to_string(), problem: problem.to_owned() }
+        let units: String =
+            self.table.missing_units().iter().flat_map(|part| [",", part]).collect();
+        let problem = format!(
+            "nothing says whether its values are CPU or memory: put `cpu` or `memory` in the file's name, or add \
+             --columns usage.cpu=value{units} for CPU, and usage.ram=value{units} for memory"
+        );
+        TraceError::Unreadable { file: self.file.label.to_string(), problem }
     }
 
     /// Takes each column but the time for a subject, if the file has a column per subject. Returns whether it has.

@@ -55,7 +55,7 @@ pub(super) fn read(
 ) -> Result<(), TraceError> {
     let (samples, order) = with_date_order(examiner, |order, examiner| {
         layout.with_table(file, order, |mut table| {
-            table.check_required().map_err(|error| with_advice_about_step(error, &table))?;
+            table.check_required().map_err(|error| with_advice(error, &table, context.subjects))?;
             let mut reader = Reader::new(&mut table, layout, context, examiner)?;
             table.for_each(examiner, |records, mapping, examiner| {
                 reader.add_row(Row { records, mapping }, examiner)
@@ -85,14 +85,21 @@ pub(super) fn read(
     layout.with_table(file, order, |table| table.refuse_conflicts(conflicts, examiner))
 }
 
-fn with_advice_about_step(mut error: TraceError, table: &Table<'_>) -> TraceError {
+/// Adds to the error about a missing field what other layouts need instead.
+fn with_advice(mut error: TraceError, table: &Table<'_>, subjects: &Subjects) -> TraceError {
+    let lacks = |fields: &[usize]| !fields.iter().any(|&field| table.mapping.has(field));
     if let TraceError::Field { problem, .. } = &mut error
         && !table.records.rows.names().is_empty()
-        && !table.mapping.has(TIME)
-        && !table.mapping.has(STEP)
     {
-        *problem +=
-            "; if the rows have no times, state the time between them, as in usage.step=5min";
+        if lacks(&[TIME, STEP]) {
+            *problem +=
+                "; if the rows have no times, state the time between them, as in usage.step=5min";
+        } else if lacks(&[ID, SERVICE, CPU, RAM]) {
+            let example = quoted(subjects.example());
+            *problem += &format!(
+                "; if each column is a job or a pod, it needs that name from the trace, such as {example}"
+            );
+        }
     }
     error
 }

@@ -508,3 +508,28 @@ fn the_hash_has_a_files_name_only_if_the_name_is_read() {
     assert_eq!(hash("shop.csv", with_ids), hash("mail.csv", with_ids));
     assert_ne!(hash("shop.csv", "time,cpu\n0,1"), hash("mail.csv", "time,cpu\n0,1"));
 }
+
+#[test]
+fn a_log_with_dates_between_its_tables_loses_no_table() {
+    let table = |minute| {
+        format!(
+            "Tue Mar 25 09:{minute}:00 UTC 2025\nNAME  CPU(cores)  MEMORY(bytes)\nshop  1  1Gi\n"
+        )
+    };
+    let error = read(&[("top.log", &(table(10) + &table(40)))], "usage.step=30min").unwrap_err();
+    assert!(error.starts_with("top.log:4: the row has 6 fields instead of 3"), "{error}");
+}
+
+#[test]
+fn one_error_asks_for_the_resource_and_the_unit_of_the_times() {
+    let text = format!("Time,shop\n{BEGIN_S}000,1\n");
+    let error = read(&[("export.csv", &text)], "").unwrap_err();
+    assert_eq!(advice(&error), "usage.cpu=value,usage.time=Time:ms");
+    assert!(curves(&read(&[("export.csv", &text)], advice(&error)).unwrap())[0].contains(":1000/"));
+}
+
+#[test]
+fn columns_of_unknown_pods_are_refused_with_a_known_name() {
+    let error = read(&[("cpu.csv", "Time,Shop,Mail\n0,1,2\n")], "").unwrap_err();
+    assert!(error.contains("it needs that name from the trace, such as \"mail\""), "{error}");
+}

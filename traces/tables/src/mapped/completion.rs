@@ -41,6 +41,13 @@ impl Table<'_> {
         self.records.lacks(schema.fields[field].name, &advice)
     }
 
+    /// Returns a part of `--columns` for each field whose values lack their unit.
+    pub fn missing_units(&self) -> Vec<String> {
+        let mut parts = Vec::new();
+        self.add_units(&mut parts);
+        parts.iter().map(Part::written).collect()
+    }
+
     fn completion(&self, field: usize) -> String {
         let mut parts = self.parts_for_columns(field);
         let fields = self.opening.schema.fields;

@@ -227,8 +227,14 @@ impl<'a> AnyTable<'a> {
         if header > 0 && !names.iter().any(|name| (layout.is_known)(name)) {
             return None;
         }
+        // In a log of several tables, the rows of the earlier ones are no titles.
+        let is_header = |(line, _): &(Range<usize>, u64)| {
+            record.split(&self.text, line.clone()).is_ok()
+                && record.fields(&self.text).eq(names.iter().map(String::as_bytes))
+        };
+        let first = lines.iter().position(is_header).unwrap_or(header);
         (self.names, self.record) = (names, record);
-        Some(header)
+        Some(first)
     }
 
     /// Takes the row for a header if most of its fields are names of columns, as where tables were joined. Returns whether
