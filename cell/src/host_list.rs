@@ -32,8 +32,8 @@ pub fn expand_host_list(list: &str) -> Result<Vec<String>, HostListError> {
             let mut longer = Vec::new();
             for range in ranges.split(',') {
                 let (first, last) = range.split_once('-').unwrap_or((range, range));
-                let width = first.len().min(20);
-                let parse = |number: &str| number.parse::<u128>().map_err(|_| Malformed);
+                let width = first.trim().len().min(20);
+                let parse = |number: &str| number.trim().parse::<u128>().map_err(|_| Malformed);
                 let (first, last) = (parse(first)?, parse(last)?);
                 let room = (MACHINE_COUNT_MAX as usize).saturating_sub(all.len() + longer.len());
                 (first > last || last - first < (room / names.len()) as u128).ok_or(TooLarge)?;
@@ -71,7 +71,7 @@ mod tests {
         for wrong in ["", "n[1-", "n[3-1]", "n[a]"] {
             assert_eq!(expanded(wrong), Err(HostListError::Malformed), "{wrong}");
         }
-        for large in ["n[0-1000000]", "n[1-99999999999999999999]", "r[1-2000]n[1-2000]"] {
+        for large in ["n[0-1000000]", "n[1 - 99999999999999999999]", "r[1-2000]n[1-2000]"] {
             assert_eq!(expanded(large), Err(HostListError::TooLarge), "{large}");
         }
     }

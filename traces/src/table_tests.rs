@@ -553,6 +553,8 @@ fn a_host_range_that_is_too_large_is_refused() {
         assert!(read(name).ends_with("names more than 1000000 machines"), "{}", read(name));
     }
     assert!(read("n[old]").contains("1 machine with"));
+    assert!(read("n[1-3, 5]").contains("4 machines with"));
+    assert!(read("n[3-1]").contains("host range is malformed"), "{}", read("n[3-1]"));
 }
 
 #[test]

@@ -50,7 +50,10 @@ fn a_job_that_waits_takes_its_usage_along() {
 #[test]
 fn there_is_no_warning_if_the_clock_makes_no_difference() {
     let on_time = site("id,submit,duration,cpu a,0,1h,4", "id,time,cpu a,0,3 a,1800,1");
-    let constant = site("id,submit,duration,cpu a,0,1h,4 b,0,1h,4", "id,time,cpu a,0,3 b,0,1");
+    let constant = site(
+        "id,submit,duration,cpu a,0,1h,4 b,0,1h,4",
+        "id,time,cpu a,0,3 b,0,1 b,60,1 b,120,1 b,9000,2",
+    );
     for site in [on_time, constant] {
         let [on_trace, on_progress] = [ON_TRACE, ON_PROGRESS].map(|options| site.replay(options));
         assert_eq!(on_trace["metrics"], on_progress["metrics"]);
@@ -78,7 +81,19 @@ fn usage_counts_from_the_recorded_start_whatever_else_is_replayed() {
     let in_window = site(&format!("{jobs} b,,7200,7200,1h,1"), usage);
     assert_core_hours(&in_window.replay(&format!("{ON_PROGRESS} --from 15m")), 1.25 + 1.0);
     let beside_service = site(&format!("{jobs} b,web,7200,7200,1h,1"), usage);
-    assert_core_hours(&beside_service.replay(ON_PROGRESS), 1.5 + 1.0);
+    // The second reading may come from the cache.
+    for _ in 0..2 {
+        assert_core_hours(&beside_service.replay(ON_PROGRESS), 1.5 + 1.0);
+    }
+}
+
+#[test]
+fn a_window_skips_the_same_work_of_a_job_whose_parent_has_waited() {
+    let site = site(
+        "id,submit,start,duration,cpu,after a,0,1000,1h,4, b,0,5000,1h,4,a",
+        "id,time,cpu a,1000,1 b,5000,1 b,6800,3 b,8600,0",
+    );
+    assert_core_hours(&site.replay(&format!("{ON_PROGRESS} --from 90m")), 1.5);
 }
 
 #[test]
@@ -119,6 +134,8 @@ fn a_slowed_job_takes_longer_for_the_same_usage() {
     let report = site.replay(&format!("{ON_PROGRESS} --cpu-contention --jobs out.csv"));
 
     assert_eq!(site.column("out.csv", "finish_time").parse(), Ok(5310.0));
+    let on_trace = site.replay("--usage usage.csv --pass-every 0s --cpu-contention --until 40m");
+    assert!(warns_of(&on_trace, "usage_left_behind"));
     let (busy_s, calm_s) = (3487.5, 5310.0 - 3487.5);
     assert_core_hours(&report, (4.0 * busy_s + 2.0 * calm_s) / 3600.0);
     let unserved = 4.0 * busy_s / (8.0 * busy_s + 2.0 * calm_s);

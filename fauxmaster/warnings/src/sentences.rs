@@ -200,8 +200,8 @@ impl Warning {
                  uses its whole request"
             }
             Self::UsageLeftBehind { .. } => {
-                "{count:task} started earlier or later than recorded, first {first}, but usage stays on the trace's clock; \
-                 {--usage-clock=progress} lets it follow each batch job"
+                "{count:task} ran earlier, later or at another speed than recorded, first {first}, but usage stays on the \
+                 trace's clock; {--usage-clock=progress} lets it follow each batch job"
             }
             Self::UsageNotRead => {
                 "the trace's usage is large and was not read: {--usage=trace} adds its metrics"

@@ -110,7 +110,10 @@ fn for_each_row(
     names: &[&str],
     each: impl FnMut(Row<'_, '_>) -> Result<(), TraceError>,
 ) -> Result<(), TraceError> {
-    let problem = format!("the folder has neither the published files nor a table `{table}`");
+    let problem = format!(
+        "the folder has no table `{table}`, and no published file either: 1.csv of Bitbrains' rnd/2013-8, or vm_* of the \
+         unpacked GCD_VMs.tar.gz"
+    );
     let path = find_table(&Name::of(reader.source)?.folder, table)?;
     let file = reader.read(&path.ok_or_else(|| reader.source.error(problem))?)?;
     for_each_row_of(reader, &file, names, &[], each)

@@ -221,6 +221,16 @@ impl Inventory {
                 &format!("is no list of nodes, or was cut off; run `{}`", listings::COMMAND),
             ));
         }
+        let has_range = || {
+            let mut brackets = machine.name.split('[').skip(1);
+            brackets.any(|inside| inside.starts_with(|first: char| first.is_ascii_digit()))
+        };
+        if names.is_none() && stated_count.is_none() && has_range() {
+            let rows = "rows whose host range is malformed, read as one machine";
+            examiner.remark(FindingKind::UnlikelyAmount, rows, &records.place(), || {
+                mapping.value(records, NAME).quoted()
+            });
+        }
         if names
             .take_if(|names| stated_count.is_some_and(|count| count != names.len() as u64))
             .is_some()

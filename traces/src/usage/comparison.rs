@@ -208,7 +208,8 @@ impl<'a> Comparison<'a> {
     fn recorded_run(&self, tasks: &Tasks<'_>, unhindered_us: Range<u64>) -> Option<Range<i64>> {
         let Range { start: arrival_us, end: end_us } = unhindered_us;
         let start_us = tasks.recorded_start_us(&self.history.log, arrival_us);
-        let end_us = end_us.min(self.history.end_us).saturating_add(start_us - arrival_us);
+        let duration_us = end_us.min(self.history.end_us).saturating_sub(arrival_us);
+        let end_us = start_us.saturating_add(duration_us);
         let counts =
             tasks.life.has_run && tasks.life.arrival != Arrival::ByUpdate && start_us < end_us;
         counts.then_some(i64::try_from(start_us).ok()?..i64::try_from(end_us).ok()?)

@@ -60,12 +60,12 @@ pub(super) struct Tasks<'a> {
 impl Tasks<'_> {
     /// Returns when the tasks started according to the trace, or else `arrival_us`.
     pub(super) fn recorded_start_us(&self, log: &BatchLog, arrival_us: u64) -> u64 {
-        match log.any_start_of(self.range.first.job) {
+        match log.any_start_of(self.range.first) {
             // A window has skipped the work that the tasks would have done if they had not waited.
             Some(start) if self.life.arrival == Arrival::AtBeginning => {
                 start.at_us.max(arrival_us.saturating_add(start.waited_us))
             }
-            Some(start) => start.at_us.max(arrival_us),
+            Some(start) => start.at_us,
             None => arrival_us,
         }
     }

@@ -533,3 +533,40 @@ fn columns_of_unknown_pods_are_refused_with_a_known_name() {
     let error = read(&[("cpu.csv", "Time,Shop,Mail\n0,1,2\n")], "").unwrap_err();
     assert!(error.contains("it needs that name from the trace, such as \"mail\""), "{error}");
 }
+
+#[test]
+fn the_usage_of_a_pod_that_was_pending_counts_from_its_placement() {
+    let line = |minute: u32, kind: &str, object: &str| {
+        format!(r#"{{"time":"2025-03-13T00:{minute:02}:00Z","type":"{kind}"{object}}}"#)
+    };
+    let pod = |node: &str, phase: &str| {
+        format!(
+            r#","object":{{"apiVersion":"v1","kind":"Pod","metadata":{{"name":"sum-a","namespace":"lab","uid":"a",
+            "ownerReferences":[{{"kind":"Job","name":"sum","uid":"sum","controller":true}}]}},
+            "spec":{{{node}"containers":[{{"name":"c","resources":{{"requests":{{"cpu":"1"}}}}}}]}},
+            "status":{{"phase":"{phase}"}}}}"#
+        )
+        .replace('\n', "")
+    };
+    let node = r#","object":{"apiVersion":"v1","kind":"Node","metadata":{"name":"n"},"status":{"allocatable":{"cpu":"8","memory":"16Gi","pods":"9"}}}"#;
+    let recording = [
+        line(0, "RECORDING", r#","version":1"#),
+        line(0, "ADDED", node),
+        line(0, "LISTED", ""),
+        line(1, "ADDED", &pod("", "Pending")),
+        line(20, "MODIFIED", &pod(r#""nodeName":"n","#, "Running")),
+        line(40, "MODIFIED", &pod(r#""nodeName":"n","#, "Succeeded")),
+        line(50, "MODIFIED", node),
+    ]
+    .join("\n");
+
+    // The window skips the four minutes that the pod would have run without its wait.
+    for (window, start_minute) in [("", 20), (" --from 5m", 24)] {
+        let source = format!("kube-history:TRACE{window}");
+        let rows = "pod,time,cpu\nsum-a,1200,1\nsum-a,1800,0.5";
+        let history = read_as(&source, &recording, &[("cpu.csv", rows)], "").unwrap();
+        let start_us = history.usage.as_ref().unwrap().recorded_start_us(history.lives[0].key);
+        assert_eq!(start_us, Some(start_minute * 60_000_000), "{window}");
+        assert_eq!(doubts(&history), [""; 0]);
+    }
+}

@@ -90,7 +90,7 @@ impl Check<'_> {
                 "give the measured usage in `usage`"
             }
             Warning::UsageLeftBehind { .. } => {
-                "add `usage-clock: progress`, or a policy that delays jobs seems to save energy and overload"
+                "without it, a policy that delays jobs seems to save energy and overload"
             }
             Warning::Oracle { .. } | Warning::QueueOracle { .. } => {
                 "take the results as a bound, which no real scheduler reaches"

@@ -10,7 +10,7 @@ use crate::usage::{self, WINDOW_US};
 use crate::usage_clock::ProgressClock;
 use crate::what_if::original;
 
-/// A start counts as recorded if it differs by at most this share of the task's work, and by at most a window. Our choice.
+/// A task runs as recorded if its times differ by at most this share of its work, and by at most a window. Our choice.
 const SHIFT_PERCENT_MAX: u64 = 1;
 
 /// The batch tasks that have read their usage on the trace's clock although they ran at other times than recorded.
@@ -47,13 +47,16 @@ impl Kernel<'_, '_> {
         self.setup.scenario.usage_follows_progress.then(|| self.progress_clock(number))?
     }
 
-    /// Returns the clock that follows a task's progress; `None` unless it is a batch task with measured usage.
-    fn progress_clock(&self, number: TaskNumber) -> Option<ProgressClock> {
+    /// Returns when a task's present segment began in the trace; `None` unless it is a batch task with measured usage.
+    fn segment_us(&self, number: TaskNumber) -> Option<u64> {
         let (history, life) = (self.setup.history, self.setup.life(number));
         let start_us = history.usage.as_ref()?.recorded_start_us(original(life.key))?;
-        let task = &self.tasks[number];
-        let segment_us = start_us + task.progress.earlier_acts_us(life, &history.acts)?;
+        Some(start_us + self.tasks[number].progress.earlier_acts_us(life, &history.acts)?)
+    }
 
+    /// Returns the clock that follows the progress of such a task.
+    fn progress_clock(&self, number: TaskNumber) -> Option<ProgressClock> {
+        let (task, segment_us) = (&self.tasks[number], self.segment_us(number)?);
         let Phase::Running { since_us, .. } = task.phase() else {
             let reading_us = segment_us + task.progress.work_done_us();
             return Some(ProgressClock {
@@ -93,33 +96,60 @@ impl Kernel<'_, '_> {
     /// Has to be called when a task has begun an attempt, before anybody reads its usage.
     #[inline]
     pub(super) fn begin_usage_clock(&mut self, number: TaskNumber) {
-        if !self.setup.scenario.usage_follows_progress {
-            return self.note_if_shifted(number);
-        }
-        if let Some(counter) = self.work.get_mut(number as usize) {
+        if self.setup.scenario.usage_follows_progress
+            && let Some(counter) = self.work.get_mut(number as usize)
+        {
             counter.work_in_window_us = self.now_us % WINDOW_US;
         }
     }
 
-    /// Counts a batch task that starts at another time than recorded, unless its usage is the same at all later times.
-    fn note_if_shifted(&mut self, number: TaskNumber) {
-        let (history, life) = (self.setup.history, self.setup.life(number));
-        let Some(usage) = &history.usage else { return };
-        let Some(clock) = self.progress_clock(number) else { return };
-        let task = &self.tasks[number];
-        let work_us = task.progress.work_us(life, &history.acts).unwrap_or(0);
-        let tolerance_us = (work_us / 100 * SHIFT_PERCENT_MAX).min(WINDOW_US);
-        if task.log.is_shifted || clock.reading_us.abs_diff(self.now_us) <= tolerance_us {
-            return;
+    /// Has to be called before a running task stops.
+    #[inline]
+    pub(super) fn note_if_shifted(&mut self, number: TaskNumber) {
+        if self.is_newly_shifted(number) {
+            let earlier = self.record.shifted_tasks.take();
+            self.record.shifted_tasks = Some(self.add_shifted(earlier, number));
+            self.tasks[number].log.is_shifted = true;
         }
-        let earlier_us = clock.reading_us.min(self.now_us);
-        let steps = usage.curve(original(life.key)).around(&(earlier_us..earlier_us + 1));
-        if steps.last().is_none_or(|last| last.time_us <= earlier_us) {
-            return;
-        }
+    }
 
-        let first = || ShiftedTasks { count: 0, first: self.tasks.name(number) };
-        self.record.shifted_tasks.get_or_insert_with(first).count += task.load.count;
-        self.tasks[number].log.is_shifted = true;
+    /// Returns the shifted tasks, including those that still run.
+    pub(super) fn shifted_tasks(&self) -> Option<ShiftedTasks> {
+        let running = self.tasks.numbers().filter(|&number| self.is_newly_shifted(number));
+        running.fold(self.record.shifted_tasks.clone(), |earlier, number| {
+            Some(self.add_shifted(earlier, number))
+        })
+    }
+
+    fn add_shifted(&self, earlier: Option<ShiftedTasks>, number: TaskNumber) -> ShiftedTasks {
+        let mut shifted =
+            earlier.unwrap_or_else(|| ShiftedTasks { count: 0, first: self.tasks.name(number) });
+        shifted.count += self.tasks[number].load.count;
+        shifted
+    }
+
+    /// Whether the present attempt is a task's first that does its work at other times than recorded, while its usage
+    /// changes in those times.
+    fn is_newly_shifted(&self, number: TaskNumber) -> bool {
+        let (history, task) = (self.setup.history, &self.tasks[number]);
+        let Some(usage) = &history.usage else { return false };
+        let Phase::Running { since_us, .. } = task.phase() else { return false };
+        if self.setup.scenario.usage_follows_progress || task.log.is_shifted {
+            return false;
+        }
+        let Some((segment_us, clock)) = self.segment_us(number).zip(self.progress_clock(number))
+        else {
+            return false;
+        };
+
+        let life = self.setup.life(number);
+        let recorded_us =
+            segment_us + task.log.attempt.work_before_us..clock.reading_at(self.now_us);
+        let shift_us =
+            recorded_us.start.abs_diff(since_us).max(recorded_us.end.abs_diff(self.now_us));
+        let work_us = task.progress.work_us(life, &history.acts).unwrap_or(0);
+        let both_us = recorded_us.start.min(since_us)..recorded_us.end.max(self.now_us);
+        shift_us > (work_us / 100 * SHIFT_PERCENT_MAX).min(WINDOW_US)
+            && usage.curve(original(life.key)).changes_within(&both_us)
     }
 }

@@ -8,7 +8,10 @@ use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState,
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
-use traces_model::history::{Act, Arrival, Decision, History, Life, Outside, ReplacementPod, What};
+use traces_model::history::{
+    Act, Arrival, Decision, DecisionKind, History, Life, Outside, PodStart, ReplacementPod, Start,
+    What,
+};
 use traces_model::keys::{TaskKey, small};
 use warnings::Note;
 
@@ -344,8 +347,28 @@ impl<'a> Builder<'a> {
         history.log.origin_us = log.origin_us.unwrap_or(0).max(0).unsigned_abs();
         history.log.services = services.into();
         history.log.replacement_pods = replacement_pods.into();
+        history.log.pod_starts = pod_starts(&history).into();
         history
     }
+}
+
+/// Returns the first placements of the pods that end by themselves, apart from those that ran at the beginning.
+fn pod_starts(history: &History) -> Vec<PodStart> {
+    let (arrivals_us, ids) = (history.arrivals_us(), history.ids());
+    let first_versions = history.first_versions();
+    let mut starts = BTreeMap::new();
+    for decision in history.decisions.iter() {
+        let number = first_versions[decision.task as usize] as usize;
+        let life = &history.lives[number];
+        if matches!(decision.kind, DecisionKind::Place(_))
+            && history.cell.task(ids[number]).state == TaskState::Pending
+            && life.duration_us(&history.acts).is_some()
+        {
+            let waited_us = decision.time_us.saturating_sub(arrivals_us[number]);
+            starts.entry(life.key).or_insert(Start::new(life.key.job, decision.time_us, waited_us));
+        }
+    }
+    starts.into_iter().map(|(task, start)| PodStart { task, start }).collect()
 }
 
 /// Reports what the model does not know about a pod, and returns whether there is nothing.

@@ -64,10 +64,15 @@ pub struct BatchLog {
     #[serde(default)]
     #[doc(hidden)]
     pub replacement_pods: Arc<[ReplacementPod]>,
-    /// The recorded starts that make no schedule, by ascending id. They still say when a job's usage was measured.
-    #[serde(skip)]
+    /// The starts that say when jobs' usage was measured, by ascending id, unless `starts` do. They need not make a schedule,
+    /// and a wait counts from when the job would have started if nobody had waited.
+    #[serde(default)]
     #[doc(hidden)]
     pub loose_starts: Arc<[Start]>,
+    /// The same for the pods of a recording that end by themselves, by ascending task.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub pod_starts: Arc<[PodStart]>,
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
     #[doc(hidden)]
@@ -107,6 +112,15 @@ pub struct ReplacementPod {
     pub task: TaskKey,
     /// The pod's name, without its namespace.
     pub name: String,
+}
+
+/// The first recorded start of a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodStart {
+    /// The task.
+    pub task: TaskKey,
+    /// The start.
+    pub start: Start,
 }
 
 /// How a job of a live cell queues.
@@ -151,19 +165,25 @@ impl BatchLog {
         self.starts.binary_search_by_key(&job, |it| it.job).ok().map(|at| &self.starts[at])
     }
 
-    /// Returns the recorded start of a job, even if the starts make no schedule.
+    /// Returns the recorded start of a task, even if the starts make no schedule.
     #[doc(hidden)]
     #[must_use]
-    pub fn any_start_of(&self, job: u64) -> Option<&Start> {
-        let loose = || self.loose_starts.binary_search_by_key(&job, |start| start.job).ok();
-        self.start_of(job).or_else(|| Some(&self.loose_starts[loose()?]))
+    pub fn any_start_of(&self, task: TaskKey) -> Option<&Start> {
+        if let Ok(position) = self.pod_starts.binary_search_by_key(&task, |pod| pod.task) {
+            return Some(&self.pod_starts[position].start);
+        }
+        match self.loose_starts.binary_search_by_key(&task.job, |start| start.job) {
+            Ok(position) => Some(&self.loose_starts[position]),
+            Err(_) => self.start_of(task.job),
+        }
     }
 
     /// Gives up the recorded schedule, while a trace is read.
     #[doc(hidden)]
     pub fn loosen_starts(&mut self) {
-        if !self.starts.is_empty() {
-            self.loose_starts = std::mem::take(&mut self.starts);
+        let starts = std::mem::take(&mut self.starts);
+        if self.loose_starts.is_empty() {
+            self.loose_starts = starts;
         }
     }
 
@@ -197,8 +217,10 @@ impl BatchLog {
             let times = [it.age_ms_max, it.half_life_ms, it.window_ms];
             times.into_iter().chain(it.backfill_every_ms).all(|ms| (1..1 << 60).contains(&ms))
         };
+        let of_pods = self.pod_starts.iter().map(|pod| &pod.start);
+        let mut starts = self.starts.iter().chain(self.loose_starts.iter()).chain(of_pods);
         self.starts.is_sorted_by_key(|it| it.job)
-            && self.starts.iter().all(|it| it.at_us.max(it.waited_us) < 1 << 56)
+            && starts.all(|it| it.at_us.max(it.waited_us) < 1 << 56)
             && self.account_of.values().all(|&at| (at as usize) < self.accounts.len())
             && self.losses.iter().all(|it| it.2 < 1 << 56)
             && self.profiles.values().all(|it| (it.kind as usize) < self.kinds.len())

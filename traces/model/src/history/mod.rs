@@ -25,7 +25,7 @@ use crate::doctor::Doctor;
 use crate::examiner::Examiner;
 use crate::extended_doctor::{ExtendedDoctor, Notes};
 pub use crate::history::batch_log::{
-    BatchLog, DividedRow, JobTerms, ReplacementPod, ServiceRow, Start,
+    BatchLog, DividedRow, JobTerms, PodStart, ReplacementPod, ServiceRow, Start,
 };
 use crate::keys::TaskKey;
 use crate::kinship::Kinship;

@@ -105,11 +105,25 @@ impl Dependencies {
 
     /// Returns when each row can arrive at the earliest: not before the rows that it follows.
     pub(super) fn earliest_us(&self, jobs: &Jobs, origin_us: u64) -> Vec<u64> {
+        self.starts_us(jobs, origin_us, |_| 0)
+    }
+
+    /// Returns when each row starts if nobody waits.
+    pub(super) fn unhindered_us(&self, jobs: &Jobs, origin_us: u64) -> Vec<u64> {
+        self.starts_us(jobs, origin_us, |row| jobs.rows.get(row).duration.unwrap_or(0))
+    }
+
+    fn starts_us(
+        &self,
+        jobs: &Jobs,
+        origin_us: u64,
+        duration_us: impl Fn(usize) -> u64,
+    ) -> Vec<u64> {
         let mut earliest_us = Vec::with_capacity(jobs.rows.len());
         earliest_us.extend(jobs.rows.iter().map(|job| job.submit.unwrap_or_default() - origin_us));
         let mut delay = |row: usize| {
-            earliest_us[row] =
-                self.before(row).map(|other| earliest_us[other]).fold(earliest_us[row], u64::max);
+            let end_us = |other: usize| earliest_us[other].saturating_add(duration_us(other));
+            earliest_us[row] = self.before(row).map(end_us).fold(earliest_us[row], u64::max);
         };
         self.in_order(&mut delay).expect("a table with a cycle was refused");
         earliest_us

@@ -71,6 +71,14 @@ pub(super) fn of(
         Some(note) => examiner.tell(&jobs.file, note),
         None => {}
     }
+    if jobs.has_waits && !dependencies.is_empty() {
+        let unhindered_us = dependencies.unhindered_us(jobs, origin_us);
+        let loose = |start: &Start| {
+            let row = usize::try_from(start.job - 1).expect("an id follows from a position");
+            Start::new(start.job, start.at_us, start.at_us.saturating_sub(unhindered_us[row]))
+        };
+        log.loose_starts = log.starts.iter().chain(log.loose_starts.iter()).map(loose).collect();
+    }
     log
 }
 

@@ -103,9 +103,8 @@ fn about_tasks(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<Warning> {
         });
     }
 
-    if let Some(shifted) = &kernel.record.shifted_tasks {
-        warnings
-            .push(Warning::UsageLeftBehind { count: shifted.count, first: shifted.first.clone() });
+    if let Some(shifted) = kernel.shifted_tasks() {
+        warnings.push(Warning::UsageLeftBehind { count: shifted.count, first: shifted.first });
     }
 
     let abandoned_count: u64 =

@@ -126,6 +126,7 @@ impl Kernel<'_, '_> {
             unreachable!("only a running task has an attempt");
         };
         self.end_stay(number, false);
+        self.note_if_shifted(number);
         self.hide(number);
         self.remove_demand(number);
         self.tasks[number].progress = self.progress_until_now(number);
