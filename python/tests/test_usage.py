@@ -62,7 +62,9 @@ def test_the_extract_of_bitbrains_fills_gaps_and_can_be_replayed(tmp_path):
     replay = fm.replay(trace, "best-fit", cluster="2:cpu=4,ram=8Gi", **overcommitted)
     assert metric(replay, "cpu_unserved") == pytest.approx(2 / 6, abs=1e-3)
 
-    direct = fm.replay(f"bitbrains:{tmp_path / 'source'}", "best-fit", cluster="2:cpu=4,ram=8Gi", **overcommitted)
+    direct = fm.replay(
+        f"bitbrains:{tmp_path / 'source'}", "best-fit", cluster="2:cpu=4,ram=8Gi", **overcommitted
+    )
     assert direct.report["metrics"] == replay.report["metrics"]
 
 
