@@ -10,6 +10,7 @@ use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{Choice, Table, listed, pasteable};
 use traces_tables::rows::plain;
 
+use super::containers::ContainerLabels;
 use super::layout::{
     CONTAINER, CPU, CPU_SIZE, ID, Layout, MetricColumn, RAM, SERVICE, STEP, SubjectColumn, TIME,
     field_of,
@@ -176,7 +177,12 @@ impl Inspection<'_, '_> {
         let mut columns = Vec::new();
         for (column, name) in names.iter().enumerate().filter(is_of_subject) {
             let legend = Legend::parse(name);
-            let label = |wanted| legend.as_ref()?.label(wanted).map(str::to_owned);
+            let label = |wanted| legend.as_ref()?.label(wanted);
+            let container = ContainerLabels {
+                container: label("container").unwrap_or_default(),
+                id: label("id").unwrap_or_default(),
+                name: label("name").unwrap_or_default(),
+            };
             let metric = legend.as_ref().map_or("", |legend| legend.metric);
             refuse_counter(metric, self.file)?;
             let resource =
@@ -184,8 +190,8 @@ impl Inspection<'_, '_> {
             columns.push(SubjectColumn {
                 column,
                 id: id_in(name).to_owned(),
-                namespace: label("namespace"),
-                container: label("container").unwrap_or_default(),
+                namespace: label("namespace").map(str::to_owned),
+                container: container.into(),
                 resource,
                 unit: self.unit_of_values(resource, metric)?,
             });

@@ -10,6 +10,7 @@ use traces_tables::mapped::units::{DateOrder, Kind};
 use traces_tables::mapped::{Choice, Field, KnownLayout, Opening, Schema, Table};
 use traces_tables::rows::plain;
 
+use super::containers::Container;
 use super::inspection::Inspection;
 use super::prometheus::{self, VALUE};
 use super::samples::Resource;
@@ -76,7 +77,7 @@ pub(super) struct SubjectColumn {
     pub column: usize,
     pub id: String,
     pub namespace: Option<String>,
-    pub container: String,
+    pub container: Container,
     pub resource: Resource,
     pub unit: Option<String>,
 }

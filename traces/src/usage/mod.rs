@@ -1,8 +1,8 @@
 //! Tables of usage over time. `table` reads the files of `--usage`, for any workload, in two stages.
 //!
 //! The first stage turns each file into `samples`. `inspection` finds the file's `layout`, `prometheus` presents Prometheus'
-//! JSON as a table, and `rows` reads the rows. `subjects` has the names that samples may have, and `metrics` interprets the
-//! names of metrics and files.
+//! JSON as a table, and `rows` reads the rows. `subjects` has the names that samples may have, `containers` tells the
+//! containers of a subject apart, and `metrics` interprets the names of metrics and files.
 //!
 //! The second stage, `assignment`, gives each task its curve, and `comparison` checks the curves against the jobs.
 //!
@@ -10,6 +10,7 @@
 
 mod assignment;
 mod comparison;
+mod containers;
 mod inspection;
 mod layout;
 mod metrics;

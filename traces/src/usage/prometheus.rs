@@ -17,20 +17,22 @@ use crate::memory::{Held, Need};
 pub(super) const VALUE: &str = "value";
 
 /// The bytes at the beginning of a file in which its kind shows.
-const START_BYTES: usize = 64;
+const START_BYTES: usize = 1024;
 
 /// Labels that would be taken for times or amounts. Their columns are named `label_NAME`.
 const RESERVED_LABELS: [&str; 10] =
     ["time", "timestamp", "date", VALUE, "cpu", "cpus", "cores", "ram", "mem", "memory"];
 
+/// A whole answer, or only its `data`.
 #[derive(Deserialize)]
 struct Answer {
+    data: Option<Data>,
     #[serde(default)]
-    data: Data,
+    result: Vec<Series>,
     error: Option<String>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Deserialize)]
 struct Data {
     result: Vec<Series>,
 }
@@ -64,7 +66,9 @@ fn start_of(file: &InputFile) -> Vec<u8> {
     text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).take(START_BYTES).collect()
 }
 
-/// Whether a file is an answer of Prometheus' API, or the list of series in it, which `promtool` prints.
+/// Whether a file is an answer of Prometheus' API, its `data`, or the list of series in that, which `promtool` prints.
+///
+/// Other servers add keys, such as VictoriaMetrics' `isPartial`, and scripts sort the keys.
 pub(super) fn is_answer(file: &InputFile) -> bool {
     const STARTS: [&str; 4] = [
         r#"{"status":"success","data":{"#,
@@ -72,11 +76,15 @@ pub(super) fn is_answer(file: &InputFile) -> bool {
         r#"{"data":{"result"#,
         r#"[{"metric":{"#,
     ];
+    const PARTS: [&str; 3] =
+        [r#""resultType":"matrix""#, r#""resultType":"vector""#, r#""result":[{"metric":{"#];
     if file.is_long_table() {
         return false;
     }
     let start = start_of(file);
+    let has_part = |part: &&str| memchr::memmem::find(&start, part.as_bytes()).is_some();
     STARTS.iter().any(|known| start.starts_with(known.as_bytes()))
+        || start.starts_with(b"{") && PARTS.iter().any(has_part)
 }
 
 /// Opens a file for which [`is_answer`] holds.
@@ -91,7 +99,7 @@ pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
         if let Some(error) = answer.error {
             return Err(unreadable(format!("Prometheus answered with an error: {error}")));
         }
-        answer.data.result
+        answer.data.map_or(answer.result, |data| data.result)
     };
     for series in &mut series {
         series.values.extend(series.value.take());

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
+use traces_model::place::Place;
 use traces_model::usage::curves::UsageStep;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::mapping::{Mapping, whole_amount};
@@ -13,6 +14,7 @@ use traces_tables::records::Records;
 use traces_tables::rows::Value;
 use warnings::Note;
 
+use super::containers::{Container, ContainerLabels, join_runs};
 use super::layout::{
     CONTAINER, CPU, CPU_SIZE, ID, Layout, NAMESPACE, RAM, SCHEMA, SERVICE, STEP, SubjectColumn,
     TIME, field_of,
@@ -29,6 +31,8 @@ const GAPS: &str = "missing values of usage, for which the previous value holds"
 const EARLY: &str =
     "rows of usage before the trace's clock begins, of which only a job's last one counts";
 const OTHER_METRICS: &str = "rows of metrics that are no usage of CPU or memory, left out";
+const RESTARTS: &str =
+    "pods with a container that restarted, whose old series is left out once the new one begins";
 const IN_SEVERAL_NAMESPACES: &str =
     "is the name of pods in several namespaces, so the file needs their namespaces";
 
@@ -66,6 +70,11 @@ pub(super) fn read(
 
     let mut contradictions: BTreeMap<Subject, Vec<Contradiction>> = BTreeMap::new();
     samples.drain(&file.label, |subject, mut containers| {
+        if let Some(stale) = join_runs(&mut containers) {
+            let place = Place { file: file.label.clone(), line: stale.line.into() };
+            let name = || quoted(context.subjects.name(subject));
+            examiner.remark(FindingKind::RepeatedObject, RESTARTS, &place, name);
+        }
         let own: Vec<Contradiction> = containers.values_mut().flat_map(join_equal_times).collect();
         contradictions.extend((!own.is_empty()).then_some((subject, own)));
         containers.iter().try_for_each(|(container, samples)| all.add(subject, container, samples))
@@ -158,9 +167,12 @@ struct Reader<'a> {
     columns: Vec<MappedColumn<'a>>,
     /// The position of the layout's column of metrics.
     metric_column: Option<usize>,
+    /// The positions of the columns `id` and `name`, which cAdvisor's series have, unless `id` is the subject.
+    id_label: Option<usize>,
+    name_label: Option<usize>,
     samples: Sorter,
     /// In a file without times, the number of rows so far by their subject and container.
-    row_counts: BTreeMap<(Option<Subject>, String), u64>,
+    row_counts: BTreeMap<(Option<Subject>, Container), u64>,
     /// The first and the last time as they are written.
     first_us: u64,
     last_us: u64,
@@ -208,6 +220,9 @@ impl<'a> Reader<'a> {
         let metric_column =
             layout.metric_column.as_ref().map(|column| table.records.required_column(&column.name));
         let metric_column = metric_column.transpose()?;
+        let id_label =
+            label_column(table, "id").filter(|&column| table.mapping.column(ID) != Some(column));
+        let name_label = id_label.and_then(|_| label_column(table, "name"));
         table.report_columns_as(&written, examiner);
         if layout.subject_columns.is_empty() {
             table.report_likely_columns(examiner, |field| field == CPU || field == RAM);
@@ -217,6 +232,8 @@ impl<'a> Reader<'a> {
             context,
             columns,
             metric_column,
+            id_label,
+            name_label,
             samples: Sorter::new(context.held_count_max),
             row_counts: BTreeMap::new(),
             first_us: u64::MAX,
@@ -236,7 +253,7 @@ impl<'a> Reader<'a> {
         if self.layout.subject_columns.is_empty() {
             return self.add_row_of_one_subject(row, examiner);
         }
-        let empty = self.empty_sample(row, None, "")?;
+        let empty = self.empty_sample(row, None, &Container::default())?;
         let constant_cpu = row.amount(CPU, Resource::Cpu)?;
         let constant_memory = row.amount(RAM, Resource::Memory)?;
         let mut samples = Vec::with_capacity(self.columns.len());
@@ -276,7 +293,11 @@ impl<'a> Reader<'a> {
         examiner: &mut Examiner,
     ) -> Result<(), TraceError> {
         let Row { records, mapping } = row;
-        let container = mapping.name(records, CONTAINER).unwrap_or_default();
+        let container = Container::from(ContainerLabels {
+            container: &mapping.name(records, CONTAINER).unwrap_or_default(),
+            id: &records.value(self.id_label).stated().text().unwrap_or_default(),
+            name: &records.value(self.name_label).stated().text().unwrap_or_default(),
+        });
         let subject = self.subject(row);
         let mut sample =
             self.empty_sample(row, subject.as_ref().ok().copied().flatten(), &container)?;
@@ -347,7 +368,7 @@ impl<'a> Reader<'a> {
         &mut self,
         row: Row<'_>,
         subject: Option<Subject>,
-        container: &str,
+        container: &Container,
     ) -> Result<Sample, TraceError> {
         let mut time_us = if row.mapping.has(TIME) { row.required(TIME)? } else { 0 };
         self.first_us = self.first_us.min(time_us);
@@ -357,7 +378,7 @@ impl<'a> Reader<'a> {
             let counted_us = if row.mapping.column(TIME).is_some() {
                 time_us as f64 / 1e6 * step_us
             } else {
-                let count = self.row_counts.entry((subject, container.to_owned())).or_default();
+                let count = self.row_counts.entry((subject, container.clone())).or_default();
                 *count += 1;
                 time_us as f64 + (*count - 1) as f64 * step_us
             };
@@ -404,7 +425,7 @@ impl<'a> Reader<'a> {
         &mut self,
         row: Row<'_>,
         subject: Subject,
-        container: &str,
+        container: &Container,
         sample: Sample,
         examiner: &mut Examiner,
     ) -> Result<(), TraceError> {
@@ -426,6 +447,13 @@ impl<'a> Reader<'a> {
         }
         self.samples
     }
+}
+
+/// Returns the column that has exactly this name, and has its values read.
+fn label_column(table: &mut Table<'_>, label: &str) -> Option<usize> {
+    let column = table.records.rows.names().iter().position(|name| name == label)?;
+    table.records.rows.want(column);
+    Some(column)
 }
 
 /// Refuses a file whose header has a unit that is not understood. Not even a lenient reader skips the rows for that.

@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 use traces_model::error::TraceError;
 use traces_tables::progress::{Step, Total};
 
-use super::samples::{Containers, Origin, Resource, Sample};
+use super::containers::{Container, Containers};
+use super::samples::{Origin, Resource, Sample};
 use super::subjects::Subject;
 use crate::cache::{Block, Files};
 use crate::memory::{Held, Need};
@@ -31,9 +32,9 @@ fn sample_count(containers: &Containers) -> u64 {
     containers.values().map(|samples| samples.len() as u64).sum()
 }
 
-fn append(all: &mut Containers, container: &str, samples: &[Sample]) {
+fn append(all: &mut Containers, container: &Container, samples: &[Sample]) {
     let Some(earlier) = all.get_mut(container) else {
-        return drop(all.insert(container.into(), samples.to_vec()));
+        return drop(all.insert(container.clone(), samples.to_vec()));
     };
     // Doubling would take address space that the check of the memory has not counted.
     if earlier.capacity() - earlier.len() < samples.len() {
@@ -67,7 +68,7 @@ impl Sorter {
     pub(super) fn add(
         &mut self,
         subject: Subject,
-        container: &str,
+        container: &Container,
         samples: &[Sample],
     ) -> Result<(), TraceError> {
         for run in samples.chunks(RUN_LENGTH) {
@@ -228,13 +229,14 @@ mod tests {
         let mut sorter = Sorter::new(1000);
         for time_us in 0..20 {
             for job in 0..600 {
-                sorter.add(Subject::Job(job), "", &[sample(time_us)]).unwrap();
+                sorter.add(Subject::Job(job), &Container::default(), &[sample(time_us)]).unwrap();
                 assert!(sorter.held_count <= 1000);
             }
         }
         let mut subject_count = 0;
         let drained = sorter.drain("usage.csv", |_, containers| {
-            assert!(containers[""].iter().map(|sample| sample.time_us).eq(0..20));
+            let samples = &containers[&Container::default()];
+            assert!(samples.iter().map(|sample| sample.time_us).eq(0..20));
             subject_count += 1;
             Ok(())
         });

@@ -7,6 +7,7 @@ use cell::Resources;
 use serde::{Deserialize, Serialize};
 use traces_tables::mapped::mapping::whole_amount;
 
+use super::containers::{Container, Containers};
 use crate::series::clock::GAP_STEP_COUNT;
 
 /// The fewest intervals that show a series to be sampled regularly.
@@ -116,10 +117,13 @@ impl Sample {
             Resource::Memory => Self { cpu: Amount::MISSING, memory: amount, ..*self },
         }
     }
-}
 
-/// The samples of one subject by their container. Those of the subject as a whole have the empty name.
-pub(super) type Containers = BTreeMap<Box<str>, Vec<Sample>>;
+    /// Returns the samples that have a resource, each with only that amount.
+    pub(super) fn all_with_only(samples: &[Self], resource: Resource) -> Vec<Self> {
+        let present = samples.iter().filter(|sample| !sample.amount(resource).is_missing());
+        present.map(|sample| sample.with_only(resource, sample.amount(resource))).collect()
+    }
+}
 
 /// Two samples with different amounts for one time.
 pub(super) struct Contradiction {
@@ -203,12 +207,9 @@ pub(super) fn add_up(mut containers: Containers) -> Result<Sum, Origin> {
 
     let mut sum = Sum::default();
     for resource in Resource::ALL {
-        let of_resource = |samples: &Vec<Sample>| -> Vec<Sample> {
-            let present = samples.iter().filter(|sample| !sample.amount(resource).is_missing());
-            present.map(|sample| sample.with_only(resource, sample.amount(resource))).collect()
-        };
+        let of_resource = |samples: &Vec<Sample>| Sample::all_with_only(samples, resource);
         let mut series: Vec<Vec<Sample>> = containers.values().map(of_resource).collect();
-        let has_own = containers.contains_key("") && !series[0].is_empty();
+        let has_own = containers.contains_key(&Container::default()) && !series[0].is_empty();
         series.retain(|samples| !samples.is_empty());
         // cAdvisor reports a pod's cgroup beside those of its containers.
         if has_own && series.len() > 1 {

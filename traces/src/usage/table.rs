@@ -15,11 +15,12 @@ use traces_tables::progress::Step;
 use warnings::Note;
 
 use super::assignment::Assigner;
+use super::containers::Containers;
 use super::layout::{Layout, SCHEMA};
 use super::metrics::resource_of_file;
 use super::rows;
 use super::sample_store::{Measured, Sorter};
-use super::samples::{Containers, Origin, Resource, Sample, add_up, join_equal_times};
+use super::samples::{Origin, Resource, Sample, add_up, join_equal_times};
 use super::subjects::{Subject, Subjects};
 use crate::jobs::read::table_files;
 use crate::stream::{Sizes, Stream};

@@ -1,5 +1,7 @@
 //! Each layout, unit and subject of usage, and what is said about doubtful ones.
 
+use std::ops::RangeInclusive;
+
 use traces_model::history::{History, HistoryOptions};
 use warnings::Note;
 
@@ -226,6 +228,119 @@ fn containers_are_counted_once_and_only_while_they_run() {
     assert_eq!(curves(&read(&[("u.csv", attempts)], "").unwrap())[0], "0:1000/1024 600:2000/1024");
 }
 
+/// A series of cAdvisor about the pod `shop`, with one value in each of its minutes.
+struct CadvisorSeries {
+    container: &'static str,
+    id: &'static str,
+    name: &'static str,
+    minutes: RangeInclusive<u64>,
+    value: &'static str,
+}
+
+/// Returns the series as Prometheus' JSON, with a row per sample, and with a column per series.
+fn in_each_layout(all: &[CadvisorSeries]) -> [String; 3] {
+    let mut answers = Vec::new();
+    let mut rows = "pod,container,id,name,time,value".to_owned();
+    let mut columns = "Time".to_owned();
+    for CadvisorSeries { container, id, name, minutes, value } in all {
+        let times_s = || minutes.clone().map(|minute| 60 * minute);
+        let points = Vec::from_iter(times_s().map(|time_s| format!(r#"[{time_s},"{value}"]"#)));
+        answers.push(format!(
+            r#"{{"metric":{{"pod":"shop","container":"{container}","id":"{id}","name":"{name}"}},"values":[{}]}}"#,
+            points.join(",")
+        ));
+        rows.extend(
+            times_s().map(|time_s| format!("\nshop,{container},{id},{name},{time_s},{value}")),
+        );
+        columns += &format!(
+            r#","{{pod=""shop"", container=""{container}"", id=""{id}"", name=""{name}""}}""#
+        );
+    }
+    for minute in 0..60 {
+        columns += &format!("\n{}", 60 * minute);
+        for series in all {
+            columns += ",";
+            columns += if series.minutes.contains(&minute) { series.value } else { "" };
+        }
+    }
+    [format!("[{}]", answers.join(",")), rows, columns]
+}
+
+/// Returns the millicores of `shop` in the middle of each of the first minutes.
+fn millicores_by_minute(history: &History, minute_count: u64) -> Vec<u64> {
+    let steps = history.usage.as_ref().unwrap().curve(history.lives[0].key).steps();
+    let at =
+        |minute: u64| steps.iter().rfind(|step| step.time_us <= (60 * minute + 30) * 1_000_000);
+    (0..minute_count).map(|minute| at(minute).unwrap().milli_cpu).collect()
+}
+
+#[test]
+fn a_restarted_container_counts_once_while_its_old_series_goes_on() {
+    let series = |container, id, name, minutes, value| CadvisorSeries {
+        container,
+        id,
+        name,
+        minutes,
+        value,
+    };
+    let mut all = vec![
+        series("app", "/pod/z", "z", 0..=1, "9"),
+        series("app", "/pod/y", "y", 0..=4, "1"),
+        series("app", "/pod/x", "x", 2..=5, "2"),
+        series("app", "/pod/w", "w", 4..=5, "3"),
+        series("", "/pod/sandbox", "sandbox", 0..=5, "0.001"),
+    ];
+    for text in in_each_layout(&all) {
+        let history = read(&[("cpu", &text)], "").unwrap();
+        assert_eq!(
+            millicores_by_minute(&history, 6),
+            [1001, 1001, 2001, 2001, 3001, 3001],
+            "{text}"
+        );
+        assert!(notes(&history).contains("a container that restarted"), "{}", notes(&history));
+    }
+
+    // Neither the sandbox nor the pod's own cgroup has a label `container`.
+    all.push(series("", "/pod", "", 0..=5, "1.5"));
+    for text in in_each_layout(&all) {
+        assert_eq!(
+            millicores_by_minute(&read(&[("cpu", &text)], "").unwrap(), 6),
+            [1500; 6],
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn two_series_of_one_container_that_are_no_restart_contradict_each_other() {
+    let series =
+        |id, minutes, value| CadvisorSeries { container: "app", id, name: "c", minutes, value };
+    for (first, second) in [(0..=5, 0..=5), (0..=9, 2..=5), (0..=40, 20..=50)] {
+        for text in in_each_layout(&[series("/a", first, "1"), series("/b", second, "2")]) {
+            let error = read(&[("cpu", &text)], "").unwrap_err();
+            assert!(error.contains("has another usage at the same time"), "{error}");
+        }
+    }
+}
+
+#[test]
+fn an_answer_of_prometheus_may_have_other_keys_or_lack_its_envelope() {
+    let result = r#""result":[{"metric":{"pod":"shop"},"values":[[0,"1"]]}]"#;
+    for answer in [
+        format!(
+            r#"{{"status":"success","isPartial":false,"data":{{"resultType":"matrix",{result}}}}}"#
+        ),
+        format!(r#"{{"resultType":"matrix",{result}}}"#),
+        format!(r#"{{{result},"resultType":"matrix"}}"#),
+    ] {
+        assert_eq!(
+            curves(&read(&[("cpu.json", &answer)], "").unwrap())[0],
+            "0:1000/4096",
+            "{answer}"
+        );
+    }
+}
+
 #[test]
 fn the_parts_of_a_divided_task_share_its_usage_as_they_share_its_request() {
     let jobs = "id,submit,duration,tasks,nodes,cpu,ram\nwide,0,1h,1,1,16,8Gi\nuneven,0,1h,1,2,3,0\ntwins,0,1h,2,1,4,4Gi";
@@ -362,6 +477,11 @@ fn one_error_has_all_the_advice_that_a_file_needs() {
         ("u.csv", "id,time,cpu,mem|shop,1741824000000,1,1024", "0:1000/1024"),
         ("panel.csv", "Time,shop|0,1", "0:1000/4096"),
         ("memory.csv", "Time,shop|0,1073741824", "0:2000/1024"),
+        (
+            "shop.csv",
+            "Timestamp [ms];CPU cores;CPU usage [%];Memory capacity provisioned [KB]|1741824000000;2;50;1",
+            "0:1000/4096",
+        ),
         ("shop", "50|25", "0:1000/4096 300:500/4096"),
     ] {
         let rows = rows.replace('|', "\n");

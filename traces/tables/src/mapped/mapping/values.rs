@@ -6,7 +6,7 @@ use super::{Mapping, SERIAL};
 use crate::mapped::advice::names_share;
 use crate::mapped::date_order::NEEDS_ORDER;
 use crate::mapped::rates::{Marked, PriceMarks};
-use crate::mapped::units::{self, Kind, NoDate};
+use crate::mapped::units::{self, Kind, NoDate, Unit};
 use crate::mapped::{Field, pasteable};
 use crate::records::Records;
 use crate::rows::{Value, rounded};
@@ -110,7 +110,10 @@ impl Mapping {
 
     /// Returns the unit that a field's value needs in `--columns`, if the value is a bare number that cannot do without.
     pub fn missing_unit(&self, records: &Records<'_>, field: usize) -> Option<MissingUnit> {
-        let mapped = self.mapped[field].as_ref().filter(|mapped| mapped.unit.is_none())?;
+        // A known layout says that times are seconds, but a copy of such a file may have the unit of its header.
+        let is_assumed = |(name, _): Unit| name == "s" && self.layout.is_some();
+        let mapped =
+            self.mapped[field].as_ref().filter(|mapped| mapped.unit.is_none_or(is_assumed))?;
         let number = records.as_number(self.value(records, field))?;
         let kind = self.fields[field].kind;
         let is_time = matches!(kind, Kind::Instant | Kind::Duration);
@@ -126,7 +129,7 @@ impl Mapping {
                 _ => "ns",
             };
             ("is too large for seconds", likely)
-        } else if is_time && !mapped.takes_seconds {
+        } else if is_time && mapped.unit.is_none() && !mapped.takes_seconds {
             ("has no unit, and other times are not in seconds", "s")
         } else {
             return None;
@@ -237,6 +240,9 @@ impl Mapping {
             _ => return wrong("is not a number"),
         };
         if !(0.0..AMOUNT_MAX).contains(&amount) {
+            if let Some(missing) = self.missing_unit(records, field) {
+                return Err(self.ask_for_units(records, field, &missing));
+            }
             return wrong(if amount < 0.0 { "is negative" } else { "is too large" });
         }
         Ok(Some(amount))
