@@ -9,8 +9,7 @@ use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::history::{
-    Act, Arrival, Decision, DecisionKind, History, Life, Outside, PodStart, ReplacementPod, Start,
-    What,
+    Act, Arrival, Decision, History, Life, Outside, PodStart, ReplacementPod, Start, What,
 };
 use traces_model::keys::{TaskKey, small};
 use warnings::Note;
@@ -48,6 +47,7 @@ struct Builder<'a> {
     decisions: Vec<Decision>,
     services: BTreeSet<u64>,
     replacement_pods: Vec<ReplacementPod>,
+    pod_starts: Vec<PodStart>,
     users: BTreeMap<&'a str, UserId>,
     name_counts: BTreeMap<String, u32>,
 }
@@ -154,6 +154,7 @@ impl<'a> Builder<'a> {
             decisions: Vec::new(),
             services: BTreeSet::new(),
             replacement_pods: Vec::new(),
+            pod_starts: Vec::new(),
             users: BTreeMap::new(),
             name_counts: BTreeMap::new(),
         }
@@ -241,6 +242,10 @@ impl<'a> Builder<'a> {
         for later in &demand.stays[1..] {
             self.replacement_pods.push(ReplacementPod { task: key, name: later.pod.name.clone() });
         }
+        if let Some(start_us) = demand.work_start_us().filter(|&start_us| start_us > log.begin_us) {
+            let start = Start::new(key.job, start_us, start_us.saturating_sub(stay.arrived_us));
+            self.pod_starts.push(PodStart { task: key, start });
+        }
 
         for (number, version) in (first..).zip(versions) {
             let mut task = Task::new(index, self.in_borg[&version.value].limit);
@@ -326,6 +331,7 @@ impl<'a> Builder<'a> {
             mut decisions,
             services,
             replacement_pods,
+            pod_starts,
             ..
         } = self;
         set_bands(&mut cell, &kube);
@@ -347,28 +353,9 @@ impl<'a> Builder<'a> {
         history.log.origin_us = log.origin_us.unwrap_or(0).max(0).unsigned_abs();
         history.log.services = services.into();
         history.log.replacement_pods = replacement_pods.into();
-        history.log.pod_starts = pod_starts(&history).into();
+        history.log.pod_starts = pod_starts.into();
         history
     }
-}
-
-/// Returns the first placements of the pods that end by themselves, apart from those that ran at the beginning.
-fn pod_starts(history: &History) -> Vec<PodStart> {
-    let (arrivals_us, ids) = (history.arrivals_us(), history.ids());
-    let first_versions = history.first_versions();
-    let mut starts = BTreeMap::new();
-    for decision in history.decisions.iter() {
-        let number = first_versions[decision.task as usize] as usize;
-        let life = &history.lives[number];
-        if matches!(decision.kind, DecisionKind::Place(_))
-            && history.cell.task(ids[number]).state == TaskState::Pending
-            && life.duration_us(&history.acts).is_some()
-        {
-            let waited_us = decision.time_us.saturating_sub(arrivals_us[number]);
-            starts.entry(life.key).or_insert(Start::new(life.key.job, decision.time_us, waited_us));
-        }
-    }
-    starts.into_iter().map(|(task, start)| PodStart { task, start }).collect()
 }
 
 /// Reports what the model does not know about a pod, and returns whether there is nothing.

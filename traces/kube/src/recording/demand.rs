@@ -226,6 +226,11 @@ impl<'a> Demand<'a> {
         self.stays.iter().find_map(|stay| stay.bound_us)
     }
 
+    /// Returns when the pod was placed that did the whole work; `None` unless the task ends by itself.
+    pub(super) fn work_start_us(&self) -> Option<u64> {
+        self.last().bound_us.filter(|_| matches!(self.end(), End::AfterWork(_)))
+    }
+
     pub(super) fn end(&self) -> End {
         let last = self.last();
         match (last.fate, last.bound_us) {
