@@ -41,38 +41,37 @@ impl From<ContainerLabels<'_>> for Container {
 /// The samples of one subject by their container.
 pub(super) type Containers = BTreeMap<Container, Vec<Sample>>;
 
-/// Puts the runs of each container into one series. Returns the first sample that was left out because a later run had begun.
+/// Puts the runs of each container into one series. Returns the samples that are left out because a later run had begun.
 ///
 /// Runs that cannot be restarts keep all their samples, which then contradict each other.
-pub(super) fn join_runs(containers: &mut Containers) -> Option<Origin> {
+pub(super) fn join_runs(containers: &mut Containers) -> Vec<Origin> {
     let mut runs_by_name: BTreeMap<Box<str>, Vec<Vec<Sample>>> = BTreeMap::new();
     for (container, samples) in std::mem::take(containers) {
         runs_by_name.entry(container.name).or_default().push(samples);
     }
 
-    let mut first_stale = None;
+    let mut stale = Vec::new();
     for (name, mut runs) in runs_by_name {
         let mut samples = Vec::new();
         if let [only] = &mut runs[..] {
             samples = std::mem::take(only);
         } else {
             for resource in Resource::ALL {
-                let stale = add_runs(&runs, resource, &mut samples);
-                first_stale = first_stale.or(stale);
+                stale.extend(add_runs(&runs, resource, &mut samples));
             }
             samples.sort_by_key(|sample| sample.origin);
         }
         containers.insert(Container { name, ..Container::default() }, samples);
     }
-    first_stale
+    stale
 }
 
-/// Adds the samples of one resource to `all`, each run until the next one begins. Returns the first one that is left out.
-fn add_runs(runs: &[Vec<Sample>], resource: Resource, all: &mut Vec<Sample>) -> Option<Origin> {
+/// Adds the samples of one resource to `all`, each run until the next one begins. Returns those that are left out.
+fn add_runs(runs: &[Vec<Sample>], resource: Resource, all: &mut Vec<Sample>) -> Vec<Origin> {
     let mut runs: Vec<Run> = runs.iter().filter_map(|run| Run::of(run, resource)).collect();
     runs.sort_by_key(|run| (run.first_us, run.last_us));
 
-    let mut first_stale = None;
+    let mut stale = Vec::new();
     for (position, run) in runs.iter().enumerate() {
         let next = runs.get(position + 1).filter(|next| next.may_be_restart_of(run));
         let end_us = next.map_or(i64::MAX, |next| next.first_us);
@@ -80,11 +79,11 @@ fn add_runs(runs: &[Vec<Sample>], resource: Resource, all: &mut Vec<Sample>) -> 
             if sample.time_us < end_us {
                 all.push(*sample);
             } else {
-                first_stale.get_or_insert(sample.origin);
+                stale.push(sample.origin);
             }
         }
     }
-    first_stale
+    stale
 }
 
 /// The samples of one resource in one run of a container.

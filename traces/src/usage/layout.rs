@@ -34,8 +34,8 @@ pub(super) const SCHEMA: Schema = Schema {
             "ram memory mem memoryusage memusage ramusage memoryused memused usagememory memusagelimit",
         )
         .suggested_by("ram mem memory rss"),
-        Field::new("namespace", Kind::Text, "").or_tentatively("namespace"),
-        Field::new("container", Kind::Text, "").or_tentatively("container containername"),
+        Field::new("namespace", Kind::Text, "").or_tentatively("namespace k8snamespacename podnamespace kubernetesnamespace"),
+        Field::new("container", Kind::Text, "").or_tentatively("container containername k8scontainername"),
         Field::new("step", Kind::Duration, ""),
         Field::new("cpu-size", Kind::Devices, ""),
     ],
@@ -99,6 +99,8 @@ pub(super) struct Layout {
     /// The subject of all rows, if the file's name has it.
     pub id_of_file: Option<String>,
     pub subject_columns: Vec<SubjectColumn>,
+    /// The positions of the columns whose series are no usage, such as limits.
+    pub other_series: Vec<usize>,
     pub metric_column: Option<MetricColumn>,
     /// Whether the file's name may decide a subject or a resource.
     pub reads_file_name: bool,
@@ -115,7 +117,7 @@ pub(super) const fn field_of(resource: Resource) -> usize {
     }
 }
 
-fn option_name(field: usize) -> String {
+pub(super) fn option_name(field: usize) -> String {
     format!("{}{}", SCHEMA.prefix, SCHEMA.fields[field].name)
 }
 

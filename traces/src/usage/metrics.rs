@@ -2,9 +2,12 @@
 
 use traces_model::error::{TraceError, quoted};
 use traces_tables::input::{InputFile, unpacked};
+use traces_tables::mapped::mapping::unknown_unit_in;
 use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{names_provision, names_share, words};
 
+use super::layout::{field_of, option_name};
+use super::prometheus::VALUE;
 use super::samples::Resource;
 
 /// The endings that are not a part of the subject in a file's name.
@@ -33,9 +36,15 @@ pub(super) fn resource_of_file(file: &InputFile) -> Option<Resource> {
     resource_in(stem(file)).or_else(|| resource_in(file.label.rsplit('/').nth(1)?))
 }
 
+/// Whether a metric is a limit, a request or the throttling that a limit causes.
+pub(super) fn is_no_usage(metric: &str) -> bool {
+    names_provision(metric)
+        || words(metric).iter().any(|word| word == "throttled" || word == "spec")
+}
+
 /// Returns the resource whose usage a metric is; `None` also for a limit or a request.
 pub(super) fn used_resource(metric: &str) -> Option<Resource> {
-    resource_in(metric).filter(|_| !names_provision(metric))
+    resource_in(metric).filter(|_| !is_no_usage(metric))
 }
 
 /// Refuses a Prometheus counter, whose values are the sums of all usage so far.
@@ -43,30 +52,100 @@ pub(super) fn refuse_counter(metric: &str, file: &InputFile) -> Result<(), Trace
     if !metric.ends_with("_seconds_total") {
         return Ok(());
     }
-    let problem = format!(
-        "{} is a counter, and not a usage: export sum by (namespace, pod) (rate(METRIC[5m]))",
-        quoted(metric)
-    );
+    let problem =
+        format!("{} is a counter, and not a usage: export irate(METRIC[2m])", quoted(metric));
     Err(TraceError::Unreadable { file: file.label.to_string(), problem })
 }
 
-/// Returns the unit that the name of a metric states. A share of something unnamed is an error.
+/// Returns the unit that the name of a metric states. An unknown unit, or a share of something unnamed, is an error.
 pub(super) fn unit_of(
     metric: &str,
     resource: Resource,
     file: &InputFile,
 ) -> Result<Option<&'static str>, TraceError> {
-    let (kind, field) = match resource {
-        Resource::Cpu => (Kind::Devices, "cpu"),
-        Resource::Memory => (Kind::Bytes, "ram"),
-    };
-    if !names_share(metric) {
-        return Ok(kind.unit_in_name(metric).map(|(name, _)| name));
+    let origin = || format!("the metric {}", quoted(metric));
+    if names_share(metric) {
+        return Err(ask_for_share(&origin(), resource, file));
     }
+    match (kind_of(resource).unit_in_name(metric), unknown_unit_in(metric)) {
+        (Some((unit, _)), _) => Ok(Some(unit)),
+        (None, Some(unknown)) => Err(ask_for_unit(unknown, &origin(), resource, file)),
+        (None, None) => Ok(None),
+    }
+}
+
+/// Returns the unit that the name of a file states in brackets or as its last word, as the title of a Grafana panel may.
+pub(super) fn unit_of_file(
+    resource: Resource,
+    file: &InputFile,
+) -> Result<Option<&'static str>, TraceError> {
+    let name = stem(file);
+    let title = name.split_once("-data-").map_or(name, |(title, _)| title);
+    let bracketed =
+        title.split(['(', '[']).skip(1).filter_map(|rest| rest.split([')', ']']).next());
+    // A single letter more likely tells files apart.
+    let last_word =
+        title.rsplit([' ', '_', '-']).next().filter(|word| word.len() > 1 || *word == "%");
+
+    // Most words in the name of a file are not meant as units.
+    let is_unit = |text: &&str| {
+        is_percentage(text)
+            || kind_of(resource).unit(text).is_some()
+            || unknown_unit_in(text) == Some(text)
+    };
+    let unit = bracketed.chain(last_word).find(is_unit);
+    unit.map(|unit| stated_unit(unit, "the file's name", resource, file)).transpose()
+}
+
+/// Returns the usual name of a unit, which `origin` states.
+pub(super) fn stated_unit(
+    unit: &str,
+    origin: &str,
+    resource: Resource,
+    file: &InputFile,
+) -> Result<&'static str, TraceError> {
+    if is_percentage(unit) {
+        return Err(ask_for_share(
+            &format!("the unit {} in {origin}", quoted(unit)),
+            resource,
+            file,
+        ));
+    }
+    let known = kind_of(resource).unit(unit).map(|(name, _)| name);
+    known.ok_or_else(|| ask_for_unit(unit, origin, resource, file))
+}
+
+fn is_percentage(unit: &str) -> bool {
+    ["%", "percent", "percentage", "pct"].iter().any(|known| known.eq_ignore_ascii_case(unit))
+}
+
+const fn kind_of(resource: Resource) -> Kind {
+    match resource {
+        Resource::Cpu => Kind::Devices,
+        Resource::Memory => Kind::Bytes,
+    }
+}
+
+fn ask_for_share(origin: &str, resource: Resource, file: &InputFile) -> TraceError {
+    let others = match resource {
+        Resource::Cpu => "share-of-request, or percent for a percentage of one core",
+        Resource::Memory => "share-of-request",
+    };
     let problem = format!(
-        "the metric {} does not say of what it is a share: add --columns usage.{field}=value:percent-of-request if that \
-         guess is right, or state another unit, such as share-of-request",
-        quoted(metric)
+        "{origin} does not say of what it is a share: add --columns {}={VALUE}:percent-of-request if that guess is right, \
+         or state another unit, such as {others}",
+        option_name(field_of(resource))
     );
-    Err(TraceError::Unreadable { file: file.label.to_string(), problem })
+    TraceError::Unreadable { file: file.label.to_string(), problem }
+}
+
+fn ask_for_unit(unit: &str, origin: &str, resource: Resource, file: &InputFile) -> TraceError {
+    let problem = format!(
+        "the unit {} in {origin} is not understood: convert the values, or add --columns {}={VALUE}:UNIT, where UNIT is \
+         one of {}",
+        quoted(unit),
+        option_name(field_of(resource)),
+        kind_of(resource).unit_names()
+    );
+    TraceError::Unreadable { file: file.label.to_string(), problem }
 }

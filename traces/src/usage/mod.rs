@@ -2,7 +2,8 @@
 //!
 //! The first stage turns each file into `samples`. `inspection` finds the file's `layout`, `prometheus` presents Prometheus'
 //! JSON as a table, and `rows` reads the rows. `subjects` has the names that samples may have, `containers` tells the
-//! containers of a subject apart, and `metrics` interprets the names of metrics and files.
+//! containers of a subject apart, and `metrics` interprets the names of metrics and files. `row_counter` gives times to rows
+//! that have none, and `missing_units` words the error about the units of several files.
 //!
 //! The second stage, `assignment`, gives each task its curve, and `comparison` checks the curves against the jobs.
 //!
@@ -14,8 +15,10 @@ mod containers;
 mod inspection;
 mod layout;
 mod metrics;
+mod missing_units;
 mod pages;
 mod prometheus;
+mod row_counter;
 mod rows;
 mod sample_store;
 mod samples;

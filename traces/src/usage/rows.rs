@@ -20,6 +20,7 @@ use super::layout::{
     TIME, field_of,
 };
 use super::prometheus::VALUE;
+use super::row_counter::{OutOfStep, RowCounter, SeriesKey};
 use super::sample_store::Sorter;
 use super::samples::{Amount, Contradiction, Origin, Resource, Sample, join_equal_times};
 use super::subjects::{SeveralNamespaces, Subject, Subjects};
@@ -31,8 +32,10 @@ const GAPS: &str = "missing values of usage, for which the previous value holds"
 const EARLY: &str =
     "rows of usage before the trace's clock begins, of which only a job's last one counts";
 const OTHER_METRICS: &str = "rows of metrics that are no usage of CPU or memory, left out";
-const RESTARTS: &str =
-    "pods with a container that restarted, whose old series is left out once the new one begins";
+const OTHER_SERIES: &str = "columns of metrics that are no usage of CPU or memory, left out";
+const OUT_OF_STEP: &str = "has fewer rows above this one than other jobs, so the times of its rows are unknown: add a \
+    column of times, or repeat the header above each round of samples";
+const RESTARTS: &str = "samples in the old series of a container that had restarted, left out";
 const IN_SEVERAL_NAMESPACES: &str =
     "is the name of pods in several namespaces, so the file needs their namespaces";
 
@@ -70,7 +73,7 @@ pub(super) fn read(
 
     let mut contradictions: BTreeMap<Subject, Vec<Contradiction>> = BTreeMap::new();
     samples.drain(&file.label, |subject, mut containers| {
-        if let Some(stale) = join_runs(&mut containers) {
+        for stale in join_runs(&mut containers) {
             let place = Place { file: file.label.clone(), line: stale.line.into() };
             let name = || quoted(context.subjects.name(subject));
             examiner.remark(FindingKind::RepeatedObject, RESTARTS, &place, name);
@@ -82,6 +85,9 @@ pub(super) fn read(
     if contradictions.is_empty() {
         return Ok(());
     }
+    if !layout.subject_columns.is_empty() {
+        refuse_twin_columns(file, &contradictions, context.subjects)?;
+    }
     let conflicts = contradictions.into_iter().flat_map(|(subject, own)| {
         let name = quoted(context.subjects.name(subject));
         own.into_iter().map(move |Contradiction { earlier, later }| Conflict {
@@ -92,6 +98,25 @@ pub(super) fn read(
         })
     });
     layout.with_table(file, order, |table| table.refuse_conflicts(conflicts, examiner))
+}
+
+/// Refuses two columns that give one subject different usage in one row. A lenient reader would drop a whole series.
+fn refuse_twin_columns(
+    file: &InputFile,
+    contradictions: &BTreeMap<Subject, Vec<Contradiction>>,
+    subjects: &Subjects,
+) -> Result<(), TraceError> {
+    for (&subject, own) in contradictions {
+        if let Some(Contradiction { later, .. }) =
+            own.iter().find(|pair| pair.earlier == pair.later)
+        {
+            let place = Place { file: file.label.clone(), line: later.line.into() };
+            let problem = "has another usage at the same time in a second column: export one series for each pod, or put \
+                the label `container` into the legend";
+            return Err(place.field(subjects.name(subject), problem));
+        }
+    }
+    Ok(())
 }
 
 /// Adds to the error about a missing field what other layouts need instead.
@@ -171,8 +196,7 @@ struct Reader<'a> {
     id_label: Option<usize>,
     name_label: Option<usize>,
     samples: Sorter,
-    /// In a file without times, the number of rows so far by their subject and container.
-    row_counts: BTreeMap<(Option<Subject>, Container), u64>,
+    row_counter: RowCounter,
     /// The first and the last time as they are written.
     first_us: u64,
     last_us: u64,
@@ -217,12 +241,21 @@ impl<'a> Reader<'a> {
                 ),
             }
         }
+        for &column in &layout.other_series {
+            let name = || quoted(&table.records.rows.names()[column]);
+            examiner.remark(FindingKind::TitleLine, OTHER_SERIES, &table.records.place(), name);
+        }
         let metric_column =
             layout.metric_column.as_ref().map(|column| table.records.required_column(&column.name));
         let metric_column = metric_column.transpose()?;
         let id_label =
             label_column(table, "id").filter(|&column| table.mapping.column(ID) != Some(column));
         let name_label = id_label.and_then(|_| label_column(table, "name"));
+        if layout.is_prometheus && id_label.is_some() {
+            // These labels are then neither reported as unread nor offered for `where`.
+            table.records.column("id")?;
+            table.records.column("name")?;
+        }
         table.report_columns_as(&written, examiner);
         if layout.subject_columns.is_empty() {
             table.report_likely_columns(examiner, |field| field == CPU || field == RAM);
@@ -235,7 +268,7 @@ impl<'a> Reader<'a> {
             id_label,
             name_label,
             samples: Sorter::new(context.held_count_max),
-            row_counts: BTreeMap::new(),
+            row_counter: RowCounter::default(),
             first_us: u64::MAX,
             last_us: 0,
             has_doubted_percentage: false,
@@ -253,7 +286,7 @@ impl<'a> Reader<'a> {
         if self.layout.subject_columns.is_empty() {
             return self.add_row_of_one_subject(row, examiner);
         }
-        let empty = self.empty_sample(row, None, &Container::default())?;
+        let empty = self.empty_sample(row, || Some(SeriesKey::default()))?;
         let constant_cpu = row.amount(CPU, Resource::Cpu)?;
         let constant_memory = row.amount(RAM, Resource::Memory)?;
         let mut samples = Vec::with_capacity(self.columns.len());
@@ -299,11 +332,17 @@ impl<'a> Reader<'a> {
             name: &records.value(self.name_label).stated().text().unwrap_or_default(),
         });
         let subject = self.subject(row);
-        let mut sample =
-            self.empty_sample(row, subject.as_ref().ok().copied().flatten(), &container)?;
-
         let metric =
             self.metric_column.map(|column| records.rows.get(column).text().unwrap_or_default());
+        let series = || {
+            Some(SeriesKey {
+                subject: Some(subject.as_ref().ok().copied()??),
+                container: container.clone(),
+                metric: metric.as_deref().unwrap_or_default().to_owned(),
+            })
+        };
+        let mut sample = self.empty_sample(row, series)?;
+
         let metrics = self.layout.metric_column.as_ref().map_or(&[][..], |column| &column.metrics);
         let is_of_row = |name: &String| metric.as_deref() == Some(name);
         if metric.is_some() && !metrics.iter().any(|(_, name)| is_of_row(name)) {
@@ -363,12 +402,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns a sample with the time and the place of a row, and without amounts.
+    /// Returns a sample with the time and the place of a row, and without amounts. A row that is left out has no `series`.
     fn empty_sample(
         &mut self,
         row: Row<'_>,
-        subject: Option<Subject>,
-        container: &Container,
+        series: impl FnOnce() -> Option<SeriesKey>,
     ) -> Result<Sample, TraceError> {
         let mut time_us = if row.mapping.has(TIME) { row.required(TIME)? } else { 0 };
         self.first_us = self.first_us.min(time_us);
@@ -378,9 +416,12 @@ impl<'a> Reader<'a> {
             let counted_us = if row.mapping.column(TIME).is_some() {
                 time_us as f64 / 1e6 * step_us
             } else {
-                let count = self.row_counts.entry((subject, container.clone())).or_default();
-                *count += 1;
-                time_us as f64 + (*count - 1) as f64 * step_us
+                let table_number = row.records.rows.repeated_header_count();
+                let number =
+                    series().map_or(Ok(0), |series| self.row_counter.number(series, table_number));
+                let field = if row.mapping.has(ID) { ID } else { SERVICE };
+                time_us as f64
+                    + number.map_err(|OutOfStep| row.error(field, OUT_OF_STEP))? as f64 * step_us
             };
             if counted_us >= TIME_US_MAX
                 || row.mapping.column(TIME).is_some() && time_us >= DATE_US_MIN

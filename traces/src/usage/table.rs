@@ -18,12 +18,14 @@ use super::assignment::Assigner;
 use super::containers::Containers;
 use super::layout::{Layout, SCHEMA};
 use super::metrics::resource_of_file;
-use super::rows;
 use super::sample_store::{Measured, Sorter};
 use super::samples::{Origin, Resource, Sample, add_up, join_equal_times};
 use super::subjects::{Subject, Subjects};
+use super::{missing_units, rows};
 use crate::jobs::read::table_files;
 use crate::stream::{Sizes, Stream};
+
+const HALF_MEASURED: &str = "jobs or pods with samples of only CPU or only memory, which use their request of the other resource";
 
 /// Reads files or folders of usage, which replace the usage of a history and become a part of its hash.
 /// `stream` has the jobs of a long history, and `sizes` decide whether the usage stays on disk.
@@ -127,7 +129,11 @@ impl Reading<'_> {
                 held_count_max: self.held_count_max,
             };
             let mut findings = examiner.fresh();
-            rows::read(&file, &layout, &context, &mut samples, &mut findings)?;
+            rows::read(&file, &layout, &context, &mut samples, &mut findings).map_err(|error| {
+                let rest = &paths[number as usize..];
+                missing_units::ask_for_all(rest, choices, self.subjects, is_one_of_several)
+                    .unwrap_or(error)
+            })?;
             examiner.merge(findings);
         }
         unapplied.unwrap_or_default().into_values().next().map_or(Ok(samples), Err)
@@ -142,6 +148,7 @@ impl Reading<'_> {
     ) -> Result<Measured, TraceError> {
         let mut measured = Measured::new(self.held_count_max);
         let mut unmeasured = Resource::ALL.to_vec();
+        let mut half_measured = Vec::new();
         all.drain(name, |subject, mut containers| {
             for samples in containers.values_mut() {
                 for conflict in join_equal_times(samples) {
@@ -158,8 +165,11 @@ impl Reading<'_> {
                 }
             }
             let samples = self.add_up(subject, containers, examiner)?;
-            unmeasured
-                .retain(|&resource| samples.iter().all(|sample| sample.amount(resource).is_missing()));
+            let lacks = |resource: &Resource| samples.iter().all(|sample| sample.amount(*resource).is_missing());
+            unmeasured.retain(lacks);
+            if Resource::ALL.iter().any(lacks) {
+                half_measured.push(subject);
+            }
             measured.add(subject, samples)
         })?;
         if measured.series.is_empty() {
@@ -172,6 +182,12 @@ impl Reading<'_> {
         }
 
         self.refuse_rows_within_services(&measured)?;
+        for subject in half_measured.into_iter().filter(|_| unmeasured.is_empty()) {
+            let place = self.place(measured.series[&subject].first_origin);
+            examiner.remark(FindingKind::ImputedValue, HALF_MEASURED, &place, || {
+                quoted(self.subjects.name(subject))
+            });
+        }
         for resource in unmeasured {
             examiner.tell(name, Note::UnmeasuredResource { resource: resource.name().to_owned() });
         }

@@ -297,7 +297,7 @@ fn a_restarted_container_counts_once_while_its_old_series_goes_on() {
             [1001, 1001, 2001, 2001, 3001, 3001],
             "{text}"
         );
-        assert!(notes(&history).contains("a container that restarted"), "{}", notes(&history));
+        assert!(notes(&history).contains("7 samples in the old series"), "{}", notes(&history));
     }
 
     // Neither the sandbox nor the pod's own cgroup has a label `container`.
@@ -390,6 +390,17 @@ fn pods_of_a_recording_are_found_by_namespace_and_name() {
         curves(&read("Time,shop/web-a,test/web-a,web-b\n0,1,2,\n660,,,3").unwrap()),
         expected
     );
+    for header in [
+        "time,k8s_namespace_name,k8s_pod_name,cpu,x,y",
+        "time,exported_namespace,exported_pod,cpu,namespace,pod",
+    ] {
+        let rows = by_columns.lines().skip(1).map(|row| format!("\n{row},monitoring,exporter"));
+        assert_eq!(
+            curves(&read(&(header.to_owned() + &rows.collect::<String>())).unwrap()),
+            expected,
+            "{header}"
+        );
+    }
     assert!(read("time,pod,cpu\n0,web-a,1").unwrap_err().contains("in several namespaces"));
     assert!(read("time,pod,cpu\n0,db,1").unwrap_err().ends_with(r#"such as "shop/web-a""#));
 }
@@ -499,7 +510,12 @@ fn wrong_files_are_refused_with_their_cause() {
         &[(0, "9")],
     )]);
     let failed = r#"{"status":"error","errorType":"bad_data","error":"too many points"}"#;
-    let cases: [(Files<'_>, &str, &str); 7] = [
+    let cases: [(Files<'_>, &str, &str); 8] = [
+        (
+            &[("cpu.csv", "Time,shop,shop\n0,1,2")],
+            "",
+            "cpu.csv:2: field `shop`: has another usage at the same time in a second column",
+        ),
         (&[("cpu.json", &counter)], "", "is a counter"),
         (&[("cpu.json", failed)], "", "Prometheus answered with an error: too many points"),
         (&[("cpu.json", &prometheus(&[]))], "", "Prometheus found no samples"),
@@ -566,6 +582,102 @@ fn the_name_of_a_metric_gives_its_resource_and_its_unit() {
             .unwrap_err()
             .contains("several metrics of CPU")
     );
+}
+
+#[test]
+fn the_unit_of_values_may_be_in_a_metric_a_column_or_the_name_of_the_file() {
+    let curve = |name, rows: &str| {
+        let history = read(&[(name, &rows.replace('|', "\n"))], "");
+        history.map(|history| curves(&history).swap_remove(0))
+    };
+    for (name, rows, expected) in [
+        ("CPU usage (millicores)-data-2025-03-13 10_00_00.csv", "Time,shop|0,3", "0:3/4096"),
+        ("cpu_millicores.csv", "id,time,value|shop,0,3", "0:3/4096"),
+        ("memory [MiB].csv", "Time,shop|0,3", "0:2000/3"),
+        ("CPU (per pod) (1) m.csv", "Time,shop|0,3", "0:3000/4096"),
+        ("u.csv", "id,time,metric,value|shop,0,cpu_milli_cores,3", "0:3/4096"),
+        ("u.csv", "id,time,metric,value,unit|shop,0,cpu,3,millicores|shop,0,memory,5,MiB", "0:3/5"),
+    ] {
+        assert_eq!(curve(name, rows).unwrap(), expected, "{name} {rows}");
+    }
+    for (name, rows, words) in [
+        ("CPU (%).csv", "Time,shop|0,3", "of what it is a share"),
+        ("cpu-MHz.csv", "Time,shop|0,3", r#""MHz" in the file's name is not understood"#),
+        ("u.csv", "id,time,metric,value|shop,0,Percentage CPU,3", "of what it is a share"),
+        ("u.csv", "id,time,metric,value|shop,0,cpu_mhz,3", r#""mhz" in the metric"#),
+        ("u.csv", "id,time,metric,value,Unit|shop,0,cpu,3,Percent", "of what it is a share"),
+        ("cpu.csv", "id,time,value,unit|shop,0,3,m|shop,9,1,cores", "different units"),
+    ] {
+        let error = curve(name, rows).unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
+}
+
+#[test]
+fn requests_and_limits_are_never_taken_for_usage() {
+    let named =
+        |metric| prometheus(&[(&format!(r#""__name__":"{metric}","pod":"shop""#), &[(0, "2")])]);
+    for text in [
+        named("kube_pod_container_resource_requests"),
+        named("container_cpu_cfs_throttled_periods_total"),
+        "id,time,metric,value\nshop,0,cpu_request,2\nshop,0,cpu_limit,4".to_owned(),
+        "Time,\"cpu_limit{pod=\"\"shop\"\"}\"\n0,2".to_owned(),
+    ] {
+        let error = read(&[("cpu", &text)], "").unwrap_err();
+        assert!(error.contains("the file has no usage, but only"), "{error}");
+    }
+
+    let mixed = "Time,\"cpu_usage{pod=\"\"shop\"\"}\",\"cpu_limit{pod=\"\"shop\"\"}\"\n0,1,2";
+    let history = read(&[("u.csv", mixed)], "").unwrap();
+    assert_eq!(curves(&history)[0], "0:1000/4096");
+    assert!(
+        notes(&history).contains("1 columns of metrics that are no usage"),
+        "{}",
+        notes(&history)
+    );
+}
+
+#[test]
+fn rows_without_times_keep_their_round_when_pods_come_and_go() {
+    let log = |rows: &str| {
+        let text = rows.replace('H', "NAME CPU(cores)").replace('|', "\n");
+        read(&[("top.log", &text)], "usage.step=1min,usage.time=2025-03-13T00:10:00")
+            .map(|history| curves(&history))
+    };
+    assert_eq!(
+        log("H|shop 1|H|shop 2|H|shop 1|mail 3|H|mail 4").unwrap(),
+        ["600:1000/4096 660:2000/4096 720:1000/4096", "720:3000/8192 780:4000/8192"]
+    );
+    // Each job has a block of its own.
+    for blocks in ["H|shop 1|shop 2|shop 1|mail 3|mail 4", "H|shop 1|shop 2|shop 1|H|mail 3|mail 4"]
+    {
+        assert_eq!(log(blocks).unwrap()[1], "600:3000/8192 660:4000/8192");
+    }
+    let error = log("H|shop 1|shop 2|shop 1|mail 3|shop 1|mail 4").unwrap_err();
+    assert!(error.starts_with(r#"top.log:7: field `NAME`: "mail" has fewer rows"#), "{error}");
+
+    let by_metric = "id,metric,value\nshop,cpu,1\nshop,memory,1Gi\nshop,cpu,2\nshop,memory,2Gi";
+    let history = read(&[("u.csv", by_metric)], "usage.step=1min").unwrap();
+    assert_eq!(curves(&history)[0], "0:1000/1024 60:2000/2048");
+}
+
+#[test]
+fn one_error_asks_for_the_units_of_all_files() {
+    let cpu = format!("Time,shop,mail\n{BEGIN_S}000,1,1");
+    let memory = format!("Time,shop,mail\n{BEGIN_S}000,1073741824,1073741824");
+    let both: Files<'_> = &[("cpu.csv", &cpu), ("memory.csv", &memory)];
+    for (files, expected) in [(both, "0:1000/1024"), (&both[1..], "0:2000/1024")] {
+        let error = read(files, "").unwrap_err();
+        assert_eq!(advice(&error), "usage.time=Time:ms,usage.ram=value:B");
+        assert_eq!(curves(&read(files, advice(&error)).unwrap())[0], expected);
+    }
+}
+
+#[test]
+fn a_job_that_lacks_a_resource_which_others_have_is_named() {
+    let files = [("cpu.csv", "Time,shop\n0,1"), ("memory.csv", "Time,shop,mail\n0,1Gi,1Gi")];
+    let said = notes(&read(&files, "").unwrap());
+    assert!(said.contains("1 jobs or pods with samples of only CPU or only memory"), "{said}");
 }
 
 #[test]
@@ -655,7 +767,7 @@ fn columns_of_unknown_pods_are_refused_with_a_known_name() {
 }
 
 #[test]
-fn the_usage_of_a_pod_that_was_pending_counts_from_its_placement() {
+fn the_usage_of_a_pod_counts_from_the_placement_that_did_its_work() {
     let line = |minute: u32, kind: &str, object: &str| {
         format!(r#"{{"time":"2025-03-13T00:{minute:02}:00Z","type":"{kind}"{object}}}"#)
     };
@@ -689,4 +801,32 @@ fn the_usage_of_a_pod_that_was_pending_counts_from_its_placement() {
         assert_eq!(start_us, Some(start_minute * 60_000_000), "{window}");
         assert_eq!(doubts(&history), [""; 0]);
     }
+
+    let preempted = r#"Running","conditions":[{"type":"DisruptionTarget","status":"True","reason":"PreemptionByScheduler"}],"reason":""#;
+    let victim = |phase| {
+        pod(r#""nodeName":"n","#, phase)
+            .replace("sum-a", "sum-v")
+            .replace(r#""uid":"a""#, r#""uid":"v""#)
+    };
+    let with_victim = [
+        line(0, "RECORDING", r#","version":1"#),
+        line(0, "ADDED", node),
+        line(0, "LISTED", ""),
+        line(1, "ADDED", &victim("Running")),
+        line(15, "MODIFIED", &victim(preempted)),
+        line(15, "DELETED", &victim(preempted)),
+        line(20, "ADDED", &pod(r#""nodeName":"n","#, "Running")),
+        line(40, "MODIFIED", &pod(r#""nodeName":"n","#, "Succeeded")),
+        line(50, "MODIFIED", node),
+    ]
+    .join("\n");
+    let rows = "pod,time,cpu\nsum-v,60,1\nsum-a,1200,1\nsum-a,1800,2";
+    let history = read_as("kube-history:TRACE", &with_victim, &[("cpu.csv", rows)], "").unwrap();
+    let [life] = &history.lives[..] else { panic!("the victim and its replacement are one task") };
+    assert_eq!(history.usage.as_ref().unwrap().recorded_start_us(life.key), Some(1_200_000_000));
+    assert!(
+        notes(&history).contains("tasks use 150.0 % of their requested CPU"),
+        "{}",
+        notes(&history)
+    );
 }

@@ -85,6 +85,11 @@ pub trait Rows {
     /// Returns the line of the current row.
     fn line(&self) -> u64;
 
+    /// Returns how often the header is repeated above the current row.
+    fn repeated_header_count(&self) -> u64 {
+        0
+    }
+
     /// Returns the next row without going there; nothing for a kind of file that cannot have a row of units.
     fn peek(&mut self) -> Vec<String> {
         Vec::new()

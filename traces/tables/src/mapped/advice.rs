@@ -22,7 +22,7 @@ const COLLECTED_MAX: usize = 1000;
 const NO_AMOUNT: &str = "time hours seconds type model name id ids list freq frequency speed ghz mhz per percent pct ratio \
     efficiency eff util utilization utilisation free load";
 /// Those of these words by which a measured amount is a share of something.
-const SHARES: &str = "percent pct perc ratio util utilization utilisation";
+const SHARES: &str = "percent percentage pct perc ratio util utilization utilisation";
 const MEASURED: &str = "used usage avg mean max peak";
 
 /// Words that make a column the likelier of two.

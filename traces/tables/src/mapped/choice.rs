@@ -29,7 +29,12 @@ impl<'a> Choice<'a> {
     /// Splits a part; `None` if it has no `=`.
     pub fn parse(text: &'a str) -> Option<Self> {
         let (field, column) = text.split_once('=')?;
-        let split = column.rsplit_once(':');
+        // A constant such as `2025-03-13T10:00` has a colon too, but no unit begins with a digit.
+        let has_digit_first = |text: &str| text.starts_with(|sign: char| sign.is_ascii_digit());
+        let is_in_constant = |(before, after): &(&str, &str)| {
+            !field.trim().ends_with(WHERE) && has_digit_first(before) && has_digit_first(after)
+        };
+        let split = column.rsplit_once(':').filter(|split| !is_in_constant(split));
         let (column, unit) =
             split.map_or((column, None), |(column, unit)| (column, Some(unit.trim())));
         Some(Self { field: field.trim(), column: column.trim(), unit })

@@ -10,7 +10,8 @@ use std::cell::OnceCell;
 
 use traces_model::error::TraceError;
 
-pub(super) use self::doubts::{Doubts, unknown_unit_in};
+pub(super) use self::doubts::Doubts;
+pub use self::doubts::unknown_unit_in;
 pub use self::values::{MissingUnit, whole_amount};
 use super::schema::{Field, KnownLayout};
 use super::units::{self, DateOrder, Kind, Unit};

@@ -114,6 +114,14 @@ impl Kind {
         if self == Self::Devices && column.contains('%') {
             return Some(PERCENT);
         }
+        // The last word of `usageNanoCores` is only a part of the unit.
+        if self == Self::Devices
+            && let [.., prefix, last] = &words(column)[..]
+            && ["milli", "nano"].contains(&&**prefix)
+            && let Some(unit) = self.unit(&format!("{prefix}{last}"))
+        {
+            return Some(unit);
+        }
         let mut parts = column.rsplit(|letter: char| !letter.is_alphanumeric());
         self.unit(parts.find(|part| !part.is_empty()).filter(|last| *last != column)?)
     }
@@ -322,6 +330,15 @@ mod tests {
         assert_eq!(instant("1/3/2025 9:00", Some(DateOrder::DayFirst)), nine);
         assert_eq!(instant("1/3/2025 9:00", None), Err(NoDate::NeedsOrder));
         assert_eq!(instant("2025-02-30", None), Err(NoDate::Wrong));
+    }
+
+    #[test]
+    fn a_unit_of_cores_may_be_two_words() {
+        let unit = |name| Kind::Devices.unit_in_name(name).map(|(unit, _)| unit);
+        assert_eq!(unit("usageNanoCores"), Some("nanocores"));
+        assert_eq!(unit("request_milli_cores"), Some("milli"));
+        assert_eq!(unit("request_cores"), Some("cores"));
+        assert_eq!(unit("num_m_cpu"), None);
     }
 
     #[test]

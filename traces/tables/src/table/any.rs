@@ -47,6 +47,7 @@ pub(crate) struct AnyTable<'a> {
     /// The position of each column under the last header, which may have another order than the first.
     positions: Vec<usize>,
     passed_over: Vec<(FindingKind, u64, String)>,
+    repeated_header_count: u64,
     notation: OnceCell<Notation>,
     /// Numbers with marks of thousands, and those of which that is unknown.
     signs: RefCell<[Tally; 2]>,
@@ -103,6 +104,7 @@ impl<'a> AnyTable<'a> {
             has_header: false,
             positions: Vec::new(),
             passed_over: Vec::new(),
+            repeated_header_count: 0,
             notation: OnceCell::new(),
             signs: RefCell::default(),
         };
@@ -277,6 +279,7 @@ impl<'a> AnyTable<'a> {
             ),
         })?;
         self.passed_over.push((FindingKind::RepeatedHeader, self.line, "the header".into()));
+        self.repeated_header_count += 1;
         Ok(true)
     }
 
@@ -386,6 +389,10 @@ impl Rows for AnyTable<'_> {
             };
             return Some(Err(TraceError::Row { file: file(), line: self.line, problem }));
         }
+    }
+
+    fn repeated_header_count(&self) -> u64 {
+        self.repeated_header_count
     }
 
     fn peek(&mut self) -> Vec<String> {

@@ -44,7 +44,7 @@ struct RivalReader {
 }
 
 /// Returns what looks like a unit in a header that has no known one.
-pub(in crate::mapped) fn unknown_unit_in(header: &str) -> Option<&str> {
+pub fn unknown_unit_in(header: &str) -> Option<&str> {
     let is_qualifier = |text: &str| words(text).iter().all(|word| QUALIFIERS.contains(&&**word));
     let mut bracketed = header.split(['(', '[']).skip(1).map(unbracketed);
     let last_word = header.rsplit(|letter: char| !letter.is_alphanumeric()).next()?;

@@ -1,30 +1,29 @@
 //! Looks at a file's header and its first rows, and completes its layout.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod values;
 
-use traces_model::doctor::ReadOptions;
-use traces_model::error::{TraceError, quoted};
-use traces_model::examiner::Examiner;
+use std::collections::BTreeMap;
+
+use traces_model::error::TraceError;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::units::Kind;
-use traces_tables::mapped::{Choice, Table, listed, pasteable};
+use traces_tables::mapped::{Choice, Table, pasteable};
 use traces_tables::rows::plain;
 
 use super::containers::ContainerLabels;
 use super::layout::{
-    CONTAINER, CPU, CPU_SIZE, ID, Layout, MetricColumn, RAM, SERVICE, STEP, SubjectColumn, TIME,
-    field_of,
+    CONTAINER, CPU, CPU_SIZE, ID, Layout, NAMESPACE, RAM, SERVICE, STEP, SubjectColumn, TIME,
 };
-use super::metrics::{self, refuse_counter, resource_in, resource_of_file, stem, used_resource};
+use super::metrics::{is_no_usage, refuse_counter, resource_in, stem};
 use super::prometheus::{Legend, VALUE};
-use super::samples::Resource;
 use super::subjects::Subjects;
 
 /// The columns and labels that may name a subject, the likeliest first.
-const SUBJECT_COLUMNS: [&str; 12] = [
+const SUBJECT_COLUMNS: [&str; 13] = [
+    EXPORTED_POD,
     "pod",
     "pod_name",
-    "exported_pod",
+    "k8s_pod_name",
     "jobid",
     "job_id",
     "slurmjobid",
@@ -36,14 +35,13 @@ const SUBJECT_COLUMNS: [&str; 12] = [
     "job",
 ];
 
-/// The columns that say which metric a row has.
-const METRIC_COLUMNS: [&str; 2] = ["__name__", "metric"];
+/// Prometheus renames the labels of a series so if the exporter's own pod has the usual labels.
+const EXPORTED_POD: &str = "exported_pod";
+const EXPORTED_NAMESPACE: &str = "exported_namespace";
+const EXPORTED_CONTAINER: &str = "exported_container";
 
 /// The number of rows in which a column of any name is searched for subjects.
 const SEARCHED_ROW_COUNT: usize = 1000;
-
-/// The most names of metrics that are collected. A file with more is no export of usage.
-const METRIC_COUNT_MAX: usize = 10_000;
 
 fn position_of(names: &[String], wanted: &str) -> Option<usize> {
     names.iter().position(|name| plain(name) == plain(wanted))
@@ -104,46 +102,6 @@ impl Inspection<'_, '_> {
         Ok(())
     }
 
-    /// Returns the one resource for which the user has chosen the column `value`.
-    fn chosen_resource(&self) -> Option<Resource> {
-        let mut chosen = Resource::ALL
-            .into_iter()
-            .filter(|&resource| self.layout.choice_of_value(resource).is_some());
-        chosen.next().filter(|_| chosen.next().is_none())
-    }
-
-    /// Returns the resource of values whose metric may have a name. Among several files, a choice may be meant for another.
-    fn resource_of_values(&self, metric: &str) -> Option<Resource> {
-        let chosen = self.chosen_resource();
-        let named = || resource_in(metric).or_else(|| resource_of_file(self.file));
-        chosen.filter(|_| !self.is_one_of_several).or_else(named).or(chosen)
-    }
-
-    /// Returns the unit of a metric's values. Prometheus has memory in bytes.
-    fn unit_of_values(
-        &self,
-        resource: Resource,
-        metric: &str,
-    ) -> Result<Option<String>, TraceError> {
-        if let Some(unit) =
-            self.layout.choice_of_value(resource).and_then(|choice| choice.unit.clone())
-        {
-            return Ok(Some(unit));
-        }
-        let usual = (resource == Resource::Memory && self.layout.is_prometheus).then_some("B");
-        Ok(metrics::unit_of(metric, resource, self.file)?.or(usual).map(str::to_owned))
-    }
-
-    fn ask_for_resource(&self) -> TraceError {
-        let units: String =
-            self.table.missing_units().iter().flat_map(|part| [",", part]).collect();
-        let problem = format!(
-            "nothing says whether its values are CPU or memory: put `cpu` or `memory` in the file's name, or add \
-             --columns usage.cpu=value{units} for CPU, and usage.ram=value{units} for memory"
-        );
-        TraceError::Unreadable { file: self.file.label.to_string(), problem }
-    }
-
     /// Takes each column but the time for a subject, if the file has a column per subject. Returns whether it has.
     fn find_subject_columns(&mut self) -> Result<bool, TraceError> {
         let id_in = |name| {
@@ -174,29 +132,49 @@ impl Inspection<'_, '_> {
         let is_of_subject = |&(column, name): &(usize, &String)| {
             !name.is_empty() && self.table.mapping.column(TIME) != Some(column)
         };
+        let mut series: Vec<(usize, &String)> =
+            names.iter().enumerate().filter(is_of_subject).collect();
+        let metric_of = |name| Legend::parse(name).map_or("", |legend| legend.metric);
+        let mut other_series = Vec::new();
+        if series.iter().all(|&(_, name)| is_no_usage(metric_of(name))) {
+            self.refuse_other_metrics(
+                &series.iter().map(|&(_, name)| metric_of(name).to_owned()).collect(),
+            )?;
+        } else {
+            let others = series.extract_if(.., |&mut (_, name)| is_no_usage(metric_of(name)));
+            other_series.extend(others.map(|(column, _)| column));
+        }
+
         let mut columns = Vec::new();
-        for (column, name) in names.iter().enumerate().filter(is_of_subject) {
+        for (column, name) in series {
             let legend = Legend::parse(name);
             let label = |wanted| legend.as_ref()?.label(wanted);
             let container = ContainerLabels {
-                container: label("container").unwrap_or_default(),
+                container: [EXPORTED_CONTAINER, "container", "k8s_container_name"]
+                    .into_iter()
+                    .find_map(label)
+                    .unwrap_or_default(),
                 id: label("id").unwrap_or_default(),
                 name: label("name").unwrap_or_default(),
             };
-            let metric = legend.as_ref().map_or("", |legend| legend.metric);
+            let metric = metric_of(name);
             refuse_counter(metric, self.file)?;
             let resource =
                 self.resource_of_values(metric).ok_or_else(|| self.ask_for_resource())?;
             columns.push(SubjectColumn {
                 column,
                 id: id_in(name).to_owned(),
-                namespace: label("namespace").map(str::to_owned),
+                namespace: [EXPORTED_NAMESPACE, "namespace", "k8s_namespace_name"]
+                    .into_iter()
+                    .find_map(label)
+                    .map(str::to_owned),
                 container: container.into(),
                 resource,
                 unit: self.unit_of_values(resource, metric)?,
             });
         }
         self.layout.subject_columns = columns;
+        self.layout.other_series = other_series;
         self.layout.reads_file_name = true;
         Ok(true)
     }
@@ -216,7 +194,7 @@ impl Inspection<'_, '_> {
         let named = SUBJECT_COLUMNS.iter().filter_map(|name| position_of(self.names(), name));
         let mut likely: Vec<usize> = named.chain(mapped.iter().copied()).collect();
         // The labels `job` and `service` of a pod's series are about the exporter.
-        let pod = position_of(self.names(), "pod");
+        let pod = position_of(self.names(), EXPORTED_POD).or(position_of(self.names(), "pod"));
         let preferred =
             pod.filter(|_| self.layout.is_prometheus).map_or(mapped.clone(), |pod| vec![pod]);
         likely.retain(|column| !preferred.contains(column));
@@ -230,6 +208,15 @@ impl Inspection<'_, '_> {
                 let name = self.names()[column].clone();
                 self.layout.choose(ID, &name, None);
                 self.layout.choose(SERVICE, "-", None);
+                if name == EXPORTED_POD {
+                    for (field, label) in
+                        [(NAMESPACE, EXPORTED_NAMESPACE), (CONTAINER, EXPORTED_CONTAINER)]
+                    {
+                        if position_of(self.names(), label).is_some() {
+                            self.layout.choose(field, label, None);
+                        }
+                    }
+                }
                 // `kubectl top pod --containers` has these two columns.
                 if name == "POD" && self.names().iter().any(|name| name == "NAME") {
                     self.layout.choose(CONTAINER, "NAME", None);
@@ -282,91 +269,6 @@ impl Inspection<'_, '_> {
         of_likely.or(of_others)
     }
 
-    /// Maps the column `value` to the resources that it holds.
-    fn map_value(&mut self) -> Result<(), TraceError> {
-        let is_metric =
-            |name: &&String| METRIC_COLUMNS.iter().any(|known| name.eq_ignore_ascii_case(known));
-        let metric_column = self.names().iter().find(is_metric).cloned();
-        // With a choice for each field, the user has said all, unless only the metric tells two choices apart.
-        if self.layout.is_released && (metric_column.is_none() || self.chosen_resource().is_some())
-        {
-            return Ok(());
-        }
-
-        let all = metric_column
-            .as_deref()
-            .map(|column| self.metrics_in(column))
-            .transpose()?
-            .unwrap_or_default();
-        let mut metrics = Vec::new();
-        if let Some(name) = metric_column {
-            metrics = self.metrics_of_usage(&name, &all)?;
-            self.layout.metric_column =
-                (!metrics.is_empty()).then(|| MetricColumn { name, metrics: metrics.clone() });
-        }
-        if metrics.is_empty() {
-            let resource = self.resource_of_values("").ok_or_else(|| self.ask_for_resource())?;
-            metrics.push((resource, all.first().cloned().unwrap_or_default()));
-            self.layout.reads_file_name = true;
-        }
-
-        for resource in Resource::ALL {
-            let field = field_of(resource);
-            let is_of_value = self.layout.choice_of_value(resource).is_some();
-            match metrics.iter().find(|(own, _)| *own == resource) {
-                Some((_, metric)) if is_of_value || self.layout.choice(field).is_none() => {
-                    let unit = self.unit_of_values(resource, metric)?;
-                    self.layout.replace(field, VALUE, unit.as_deref());
-                }
-                None if is_of_value => self.layout.replace(field, "-", None),
-                Some(_) | None => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the values of the column of metrics, in the rows that are kept.
-    fn metrics_in(&self, name: &str) -> Result<BTreeSet<String>, TraceError> {
-        let mut table = self.table.reopen()?;
-        let column = table.records.required_column(name)?;
-        let mut all = BTreeSet::new();
-        table.for_each(&mut Examiner::new(ReadOptions { lenient: true }), |records, _, _| {
-            let is_new = |metric: &str| all.len() < METRIC_COUNT_MAX && !all.contains(metric);
-            let new = records.rows.get(column).text().filter(|metric| is_new(metric));
-            all.extend(new.map(String::from));
-            Ok(())
-        })?;
-        Ok(all)
-    }
-
-    /// Returns for each resource the one metric that is its usage, if there is any.
-    fn metrics_of_usage(
-        &self,
-        column: &str,
-        all: &BTreeSet<String>,
-    ) -> Result<Vec<(Resource, String)>, TraceError> {
-        let mut metrics = Vec::new();
-        for resource in Resource::ALL {
-            let own: Vec<&String> =
-                all.iter().filter(|metric| used_resource(metric) == Some(resource)).collect();
-            let Some(&first) = own.first() else { continue };
-            if own.len() > 1 {
-                let problem = format!(
-                    "the column {} has several metrics of {}, {}: to read only one, add --columns usage.where={}:{}",
-                    quoted(column),
-                    resource.name(),
-                    listed(own),
-                    pasteable(column),
-                    pasteable(first)
-                );
-                return Err(TraceError::Unreadable { file: self.file.label.to_string(), problem });
-            }
-            refuse_counter(first, self.file)?;
-            metrics.push((resource, first.clone()));
-        }
-        Ok(metrics)
-    }
-
     /// Next to `CPU usage [%]`, a column `CPU cores` is the size of a virtual machine, of which that is a percentage.
     fn find_size_of_percentage(&mut self) {
         let column = self.table.mapping.column(CPU).map(|column| &self.names()[column]);
@@ -394,7 +296,8 @@ impl Inspection<'_, '_> {
         };
         let problem = format!(
             "the file has no header, so {columns}: say what they hold, as in --columns {example}; \
-             the units of CPU are {}, and usage.step states the time between rows that have no times",
+             the units of CPU are {}, usage.step states the time between rows that have no times, and usage.id names \
+             a column of jobs",
             self.table.mapping.unit_names(Kind::Devices)
         );
         TraceError::Row { file: self.file.label.to_string(), line: 1, problem }
