@@ -20,9 +20,14 @@ pub(super) fn stem(file: &InputFile) -> &str {
     name.rsplit_once('.').filter(|(_, ending)| is_ending(ending)).map_or(name, |(stem, _)| stem)
 }
 
+/// Separates the words of a name such as CloudWatch's `CPUUtilization`.
+fn spaced(name: &str) -> String {
+    name.replace("CPU", "CPU ")
+}
+
 /// Returns the resource that a name mentions, if it mentions one.
 pub(super) fn resource_in(name: &str) -> Option<Resource> {
-    let words = words(name);
+    let words = words(&spaced(name));
     let mentions = |names: &[&str]| words.iter().any(|word| names.contains(&&**word));
     match (mentions(&["cpu", "cores", "millicores"]), mentions(&["memory", "mem", "ram", "rss"])) {
         (true, false) => Some(Resource::Cpu),
@@ -64,7 +69,7 @@ pub(super) fn unit_of(
     file: &InputFile,
 ) -> Result<Option<&'static str>, TraceError> {
     let origin = || format!("the metric {}", quoted(metric));
-    if names_share(metric) {
+    if names_share(&spaced(metric)) {
         return Err(ask_for_share(&origin(), resource, file));
     }
     match (kind_of(resource).unit_in_name(metric), unknown_unit_in(metric)) {
@@ -79,7 +84,10 @@ pub(super) fn unit_of_file(
     resource: Resource,
     file: &InputFile,
 ) -> Result<Option<&'static str>, TraceError> {
-    let name = stem(file);
+    // Another name may be that of a pod or a machine.
+    let Some(name) = Some(stem(file)).filter(|name| resource_in(name) == Some(resource)) else {
+        return Ok(None);
+    };
     let title = name.split_once("-data-").map_or(name, |(title, _)| title);
     let bracketed =
         title.split(['(', '[']).skip(1).filter_map(|rest| rest.split([')', ']']).next());

@@ -604,6 +604,8 @@ fn the_unit_of_values_may_be_in_a_metric_a_column_or_the_name_of_the_file() {
         ("CPU (%).csv", "Time,shop|0,3", "of what it is a share"),
         ("cpu-MHz.csv", "Time,shop|0,3", r#""MHz" in the file's name is not understood"#),
         ("u.csv", "id,time,metric,value|shop,0,Percentage CPU,3", "of what it is a share"),
+        ("u.csv", "id,time,metric,value|shop,0,CPUUtilization,3", "of what it is a share"),
+        ("memory/web-gb.csv", "id,time,value|shop,0,3", "has no unit"),
         ("u.csv", "id,time,metric,value|shop,0,cpu_mhz,3", r#""mhz" in the metric"#),
         ("u.csv", "id,time,metric,value,Unit|shop,0,cpu,3,Percent", "of what it is a share"),
         ("cpu.csv", "id,time,value,unit|shop,0,3,m|shop,9,1,cores", "different units"),

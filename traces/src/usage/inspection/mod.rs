@@ -136,7 +136,7 @@ impl Inspection<'_, '_> {
             names.iter().enumerate().filter(is_of_subject).collect();
         let metric_of = |name| Legend::parse(name).map_or("", |legend| legend.metric);
         let mut other_series = Vec::new();
-        if series.iter().all(|&(_, name)| is_no_usage(metric_of(name))) {
+        if !series.is_empty() && series.iter().all(|&(_, name)| is_no_usage(metric_of(name))) {
             self.refuse_other_metrics(
                 &series.iter().map(|&(_, name)| metric_of(name).to_owned()).collect(),
             )?;
