@@ -28,7 +28,10 @@ fn spaced(name: &str) -> String {
 /// Returns the resource that a name mentions, if it mentions one.
 pub(super) fn resource_in(name: &str) -> Option<Resource> {
     let words = words(&spaced(name));
-    let mentions = |names: &[&str]| words.iter().any(|word| names.contains(&&**word));
+    // The files of several periods may be numbered, as `cpu2.json` is.
+    let unnumbered =
+        || words.iter().map(|word| word.trim_end_matches(|sign: char| sign.is_ascii_digit()));
+    let mentions = |names: &[&str]| unnumbered().any(|word| names.contains(&word));
     match (mentions(&["cpu", "cores", "millicores"]), mentions(&["memory", "mem", "ram", "rss"])) {
         (true, false) => Some(Resource::Cpu),
         (false, true) => Some(Resource::Memory),

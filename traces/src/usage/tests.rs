@@ -593,6 +593,7 @@ fn the_unit_of_values_may_be_in_a_metric_a_column_or_the_name_of_the_file() {
     for (name, rows, expected) in [
         ("CPU usage (millicores)-data-2025-03-13 10_00_00.csv", "Time,shop|0,3", "0:3/4096"),
         ("cpu_millicores.csv", "id,time,value|shop,0,3", "0:3/4096"),
+        ("cpu2.csv", "Time,shop|0,3", "0:3000/4096"),
         ("memory [MiB].csv", "Time,shop|0,3", "0:2000/3"),
         ("CPU (per pod) (1) m.csv", "Time,shop|0,3", "0:3000/4096"),
         ("u.csv", "id,time,metric,value|shop,0,cpu_milli_cores,3", "0:3/4096"),
