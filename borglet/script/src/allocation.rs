@@ -1,7 +1,6 @@
 //! Decides which nodes, ranks and GPUs a job step gets.
 //!
-//! A step goes to the nodes and GPUs that the running steps use least. Only an exclusive step waits for free cores and GPUs.
-//! Under Slurm other steps can wait too, but a script that starts a server and its client would then never end.
+//! A step goes to the nodes and GPUs that the running steps use least. `queue` decides when a step starts.
 
 use std::collections::BTreeMap;
 
@@ -37,10 +36,35 @@ pub(crate) enum GpuRequest {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Sharing {
-    /// The step starts at once.
+    /// The step may come to share its cores and GPUs with any other step.
     #[default]
     Shared,
-    /// The step waits until no other exclusive step has its cores and GPUs.
+    /// The step never shares its cores and GPUs with another exclusive step.
+    Exclusive,
+}
+
+/// The running steps whose cores and GPUs a new step must not get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Avoiding {
+    /// All steps that hold their resources, which are those without `--overlap`.
+    Holders,
+    /// Only what the step's [`Sharing`] rules out.
+    Minimum,
+}
+
+/// How a step treats other steps.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Claim {
+    pub avoiding: Avoiding,
+    /// Whether later steps wait for this step's cores and GPUs.
+    pub holds_resources: bool,
+}
+
+/// The running steps that count as users of a core or a GPU.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rivals {
+    All,
+    Holders,
     Exclusive,
 }
 
@@ -70,6 +94,7 @@ pub(crate) struct Part {
 struct Running {
     parts: Vec<Part>,
     sharing: Sharing,
+    holds_resources: bool,
 }
 
 /// The resources of a job, and the steps that use them.
@@ -95,16 +120,27 @@ impl Allocator {
     }
 
     /// Gives a step its resources; `None` if it has to wait for the end of another step.
-    pub(crate) fn begin(&mut self, request: &StepRequest) -> Result<Option<Step>, String> {
-        let parts = self.parts(request)?;
-        if request.sharing == Sharing::Exclusive && !parts.iter().all(|part| self.is_free(part)) {
+    pub(crate) fn begin(
+        &mut self,
+        request: &StepRequest,
+        Claim { avoiding, holds_resources }: Claim,
+    ) -> Result<Option<Step>, String> {
+        let rivals = match (avoiding, request.sharing) {
+            (Avoiding::Holders, _) => Rivals::Holders,
+            (Avoiding::Minimum, Sharing::Exclusive) => Rivals::Exclusive,
+            (Avoiding::Minimum, Sharing::Shared) => Rivals::All,
+        };
+        let parts = self.parts(request, rivals)?;
+        if rivals != Rivals::All && !parts.iter().all(|part| self.is_free(part, rivals)) {
             return Ok(None);
         }
         let id = self.next_id;
         self.next_id += 1;
         // The copies of a script cannot see each other's steps, and must still agree on the nodes.
         if !self.is_on_each_node {
-            self.running.insert(id, Running { parts: parts.clone(), sharing: request.sharing });
+            let running =
+                Running { parts: parts.clone(), sharing: request.sharing, holds_resources };
+            self.running.insert(id, running);
         }
         Ok(Some(Step {
             id,
@@ -118,25 +154,26 @@ impl Allocator {
         self.running.remove(&id);
     }
 
-    /// Iterates over the parts of the running steps on a node with which a step of this kind competes.
-    fn rivals(&self, node: usize, sharing: Sharing) -> impl Iterator<Item = &Part> {
-        let steps = self
-            .running
-            .values()
-            .filter(move |step| sharing == Sharing::Shared || step.sharing == sharing);
+    /// Iterates over the parts of the running steps on a node.
+    fn rival_parts(&self, node: usize, rivals: Rivals) -> impl Iterator<Item = &Part> {
+        let steps = self.running.values().filter(move |step| match rivals {
+            Rivals::All => true,
+            Rivals::Holders => step.holds_resources || step.sharing == Sharing::Exclusive,
+            Rivals::Exclusive => step.sharing == Sharing::Exclusive,
+        });
         steps.flat_map(|step| &step.parts).filter(move |part| part.node == node)
     }
 
-    /// Returns whether a part of an exclusive step can start. A part that is larger than its node gets the node to itself.
-    fn is_free(&self, part: &Part) -> bool {
-        let rivals = || self.rivals(part.node, Sharing::Exclusive);
+    /// Returns whether a part's cores and GPUs are free. A part that is larger than its node gets the node to itself.
+    fn is_free(&self, part: &Part, rivals: Rivals) -> bool {
+        let rivals = || self.rival_parts(part.node, rivals);
         let used_cpus: u64 = rivals().map(|rival| rival.cpus).sum();
         (used_cpus == 0 || used_cpus + part.cpus <= self.cpus_per_node.into())
             && !rivals().flat_map(|rival| &rival.gpus).any(|gpu| part.gpus.contains(gpu))
     }
 
     /// Returns the nodes that a step may use: first the required ones, and then the least used.
-    fn candidates(&self, request: &StepRequest) -> Result<Vec<usize>, String> {
+    fn candidates(&self, request: &StepRequest, rivals: Rivals) -> Result<Vec<usize>, String> {
         let mut nodes: Vec<usize> = (request.first_node.unwrap_or(0)..self.nodes.len()).collect();
         nodes.retain(|&node| !request.excluded_nodes.contains(&self.nodes[node]));
         if let Some(name) = request
@@ -151,7 +188,7 @@ impl Allocator {
         }
         if request.first_node.is_none() {
             nodes.sort_by_cached_key(|&node| {
-                let rivals = || self.rivals(node, request.sharing);
+                let rivals = || self.rival_parts(node, rivals);
                 let used_gpus =
                     request.gpus.map(|_| rivals().map(|rival| rival.gpus.len()).sum::<usize>());
                 (used_gpus, rivals().map(|rival| rival.cpus).sum::<u64>())
@@ -161,8 +198,8 @@ impl Allocator {
         Ok(nodes)
     }
 
-    fn parts(&self, request: &StepRequest) -> Result<Vec<Part>, String> {
-        let mut nodes = self.candidates(request)?;
+    fn parts(&self, request: &StepRequest, rivals: Rivals) -> Result<Vec<Part>, String> {
+        let mut nodes = self.candidates(request, rivals)?;
         let node_count =
             request.node_count.unwrap_or(u32::try_from(nodes.len()).unwrap_or(u32::MAX)).max(1);
         if node_count as usize > nodes.len() {
@@ -200,19 +237,14 @@ impl Allocator {
                 name: self.nodes[node].clone(),
                 ranks: (0..count).map(rank).collect(),
                 cpus: u64::from(count) * u64::from(request.cpus_per_process.unwrap_or(1)),
-                gpus: self.least_used_gpus(node, gpu_count, request.sharing)?,
+                gpus: self.least_used_gpus(node, gpu_count, rivals)?,
             });
             next_rank += count;
         }
         Ok(parts)
     }
 
-    fn least_used_gpus(
-        &self,
-        node: usize,
-        count: u32,
-        sharing: Sharing,
-    ) -> Result<Vec<u32>, String> {
+    fn least_used_gpus(&self, node: usize, count: u32, rivals: Rivals) -> Result<Vec<u32>, String> {
         if count > self.gpus_per_node {
             return Err(format!(
                 "the step asks for more GPUs per node ({count}) than the job has ({})",
@@ -221,7 +253,7 @@ impl Allocator {
         }
         let mut gpus: Vec<u32> = (0..self.gpus_per_node).collect();
         gpus.sort_by_cached_key(|gpu| {
-            self.rivals(node, sharing).filter(|rival| rival.gpus.contains(gpu)).count()
+            self.rival_parts(node, rivals).filter(|rival| rival.gpus.contains(gpu)).count()
         });
         gpus.truncate(count as usize);
         gpus.sort_unstable();
@@ -233,32 +265,37 @@ impl Allocator {
 mod tests {
     use super::*;
 
-    fn two_nodes() -> Allocator {
-        Allocator {
-            nodes: vec!["a".to_owned(), "b".to_owned()],
-            cpus_per_node: 4,
-            gpus_per_node: 2,
-            ..Allocator::default()
+    const OVERLAPPING: Claim = Claim { avoiding: Avoiding::Minimum, holds_resources: false };
+
+    impl Allocator {
+        /// Returns a job whose nodes `a` and `b` have four cores and two GPUs each.
+        pub(crate) fn two_nodes() -> Self {
+            Self {
+                nodes: vec!["a".to_owned(), "b".to_owned()],
+                cpus_per_node: 4,
+                gpus_per_node: 2,
+                ..Self::default()
+            }
         }
     }
 
     /// Begins a step, and returns its first node with the GPUs there.
     fn begin(allocator: &mut Allocator, request: &StepRequest) -> Option<String> {
         allocator
-            .begin(request)
+            .begin(request, OVERLAPPING)
             .unwrap()
             .map(|step| format!("{}{:?}", step.parts[0].name, step.parts[0].gpus))
     }
 
     #[test]
-    fn exclusive_steps_get_a_gpu_each_and_then_wait_while_other_steps_do_not() {
+    fn exclusive_steps_get_a_gpu_each_and_then_wait_while_overlapping_steps_do_not() {
         let shared = StepRequest {
             process_count: Some(1),
             gpus: Some(GpuRequest::PerNode(1)),
             ..StepRequest::default()
         };
         let exclusive = StepRequest { sharing: Sharing::Exclusive, ..shared.clone() };
-        let mut allocator = two_nodes();
+        let mut allocator = Allocator::two_nodes();
         let places: Vec<String> = (0..9).map_while(|_| begin(&mut allocator, &exclusive)).collect();
         assert_eq!(places, ["a[0]", "b[0]", "a[1]", "b[1]"]);
         allocator.end(1);
@@ -274,7 +311,7 @@ mod tests {
             sharing: Sharing::Exclusive,
             ..StepRequest::default()
         };
-        let mut allocator = two_nodes();
+        let mut allocator = Allocator::two_nodes();
         assert!(begin(&mut allocator, &large).is_some());
         assert!(begin(&mut allocator, &large).is_none());
     }
@@ -288,7 +325,10 @@ mod tests {
             (StepRequest { required_nodes: vec!["c".to_owned()], ..none() }, "the job has a,b"),
             (StepRequest { gpus: Some(GpuRequest::InAll(5)), ..none() }, "more GPUs per node (3)"),
         ] {
-            assert!(two_nodes().begin(&request).unwrap_err().contains(problem), "{request:?}");
+            assert!(
+                Allocator::two_nodes().begin(&request, OVERLAPPING).unwrap_err().contains(problem),
+                "{request:?}"
+            );
         }
     }
 }

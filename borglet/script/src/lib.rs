@@ -15,6 +15,7 @@
 //! - `launcher`: starts the script, handles the job's signals, and serves `srun` and `scontrol`.
 //! - `srun`, `scontrol`: the commands that scripts call.
 //! - `allocation`: which nodes, ranks and GPUs a job step gets.
+//! - `queue`: when a job step starts.
 //! - `processes`: runs the processes that a step has on one node.
 //! - `protocol`: the messages between all of these.
 //! - `signals`: caught signals, and whether the job is stopping.
@@ -24,6 +25,7 @@ mod allocation;
 mod launcher;
 mod processes;
 mod protocol;
+mod queue;
 mod scontrol;
 mod settings;
 mod signals;

@@ -2,6 +2,9 @@
 //!
 //! A connection begins with a [`Request`], to which the launcher sends a [`Reply`]. Each message is its length in four bytes,
 //! and then its value in the format of `postcard`.
+//!
+//! A job's nodes can have launchers of different releases, so the messages that pass between nodes never change. A new request
+//! goes to the end of its enum. An `srun` always has the release of its own node's launcher.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,6 +19,7 @@ use tokio::net::UnixStream;
 
 use crate::STATE_FOLDER;
 use crate::allocation::StepRequest;
+use crate::queue::Outline;
 
 /// Maximum size of a message. Linux allows less for a program's arguments and environment.
 const MESSAGE_BYTES_MAX: u32 = 64 << 20;
@@ -25,13 +29,15 @@ pub(crate) const PIECE_BYTES: usize = 32 << 10;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Asks for a step's resources. The reply has a `Step`, which keeps them until the connection ends. The number of the
+    /// Asks for the resources of a step that may overlap others. The reply has a `Step`, which keeps them until the connection ends. The number of the
     /// job's `--signal` follows when that signal is due.
     Allocate(StepRequest),
     /// Starts processes on the node with this index. [`Control`] and [`Report`] messages follow the reply.
     Run { node: usize, order: Order },
     /// Requeues the job, which must have this id.
     Requeue { job: String },
+    /// Like `Allocate`, for a step that waits for free cores and GPUs and then holds them. It never passes between nodes.
+    Queue { request: StepRequest, command: Outline, is_quiet: bool },
 }
 
 /// A result, or an error message for the user.

@@ -56,10 +56,25 @@ fn steps_work_after_a_script_has_emptied_its_scratch_space_and_in_a_burst() {
     let script = r#"#SBATCH -N 2
         ls -A "$SLURM_TMPDIR"
         srun -Q rm -rf "$TMPDIR" 2> /dev/null
-        srun -Q sleep infinity &
+        srun -Q --overlap sleep infinity &
         for step in $(seq 40); do srun -N1 -n1 -r1 echo & done | wc -l
         for step in 1 2; do srun --mpi=pmix true; done 2>&1 | grep -c mpiexec"#;
     assert_eq!(lab.output_of(script, &[]), "40\n2\n");
+}
+
+#[test]
+fn a_step_waits_for_a_monitor_and_then_starts_anyway_unless_it_is_exact() {
+    let Some(lab) = Lab::with_machines(&[&[]]) else { return };
+    let script = r#"srun sh -c 'srun echo nested; touch ready; until [ -e stop ]; do sleep 0.1; done' > nested &
+        until [ -e ready ]; do sleep 0.1; done
+        srun --overlap echo overlapping; SLURM_OVERLAP=1 srun echo overlapping
+        srun --exact ls stop &
+        srun sh -c 'echo main; touch stop'
+        wait; cat nested"#;
+    let output = lab.output_of(script, &[]);
+    let mut lines: Vec<&str> = output.lines().collect();
+    assert!(lines.remove(2).contains("(sh) has waited"), "{output}");
+    assert_eq!(lines, ["overlapping", "overlapping", "main", "stop", "nested"]);
 }
 
 #[test]

@@ -25,6 +25,7 @@ use self::output::Output;
 use self::watch::Watch;
 use crate::allocation::{GpuRequest, Part, Step};
 use crate::protocol::{Control, Input, Request, ask_launcher, receive};
+use crate::queue::Outline;
 use crate::{STATE_FOLDER, note, signals, syntax, variable};
 
 /// Exit code for a wrong command line.
@@ -49,8 +50,7 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     inherit_job_options(&mut options);
-    let (step, mut allocation) =
-        ask_launcher::<Step>(&Request::Allocate(options.request.clone())).await?;
+    let (step, mut allocation) = ask_launcher::<Step>(&step_request(&options)).await?;
     write_notes(&options, &step);
 
     let parts: Vec<&Part> =
@@ -93,6 +93,16 @@ fn inherit_job_options(options: &mut Options) {
         request.cpus_per_process.or(count("SRUN_CPUS_PER_TASK")).or(count("SLURM_CPUS_PER_TASK"));
     options.gpu_binding = options.gpu_binding.take().or(text("SLURM_GPU_BIND"));
     options.appends = options.appends.or(text("SLURM_OPEN_MODE").map(|mode| mode.starts_with('a')));
+}
+
+fn step_request(options: &Options) -> Request {
+    let request = options.request.clone();
+    // A step inside a step would wait for the cores of its parent. The daemons of `mpiexec` count as such steps.
+    let is_nested = std::env::var_os("SLURM_STEP_ID").is_some() || options.starts_mpi_daemons();
+    if options.overlaps || is_nested {
+        return Request::Allocate(request);
+    }
+    Request::Queue { request, command: Outline::of(&options.command), is_quiet: options.is_quiet }
 }
 
 fn write_notes(options: &Options, step: &Step) {

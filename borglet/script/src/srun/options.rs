@@ -79,7 +79,7 @@ pub(super) struct Options {
     /// The text to print instead of starting a step.
     pub information: Option<String>,
     pub ignored: Vec<String>,
-    overlaps: bool,
+    pub overlaps: bool,
 }
 
 impl Options {
@@ -112,6 +112,8 @@ impl Options {
         if options.command.iter().any(|word| word == ":") {
             options.ignored.push("`:` as a separator of programs; it is an argument".to_owned());
         }
+        options.overlaps |= options.request.sharing == Sharing::Shared
+            && crate::variable::<String>("SLURM_OVERLAP").is_some_and(|value| value != "0");
         if options.overlaps {
             options.request.sharing = Sharing::Shared;
         }
