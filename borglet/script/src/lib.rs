@@ -20,6 +20,7 @@
 //! - `protocol`: the messages between all of these.
 //! - `signals`: caught signals, and whether the job is stopping.
 //! - `syntax`: values that `sbatch` and `srun` write in the same way.
+//! - `threads`: the number of threads that programs start by default.
 
 mod allocation;
 mod launcher;
@@ -31,6 +32,7 @@ mod settings;
 mod signals;
 mod srun;
 pub mod syntax;
+mod threads;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -103,6 +105,11 @@ fn note(line: &str) {
 /// Returns the value of an environment variable; `None` if the variable is missing or has another type.
 fn variable<T: std::str::FromStr>(name: &str) -> Option<T> {
     std::env::var(name).ok()?.parse().ok()
+}
+
+/// Returns the number of whole cores in the limit of this node's task.
+fn core_count() -> u32 {
+    variable::<u32>("BORG_CPU_MILLI").unwrap_or(0) / 1000
 }
 
 /// Returns this process's file mode creation mask. No other thread may create a file meanwhile.

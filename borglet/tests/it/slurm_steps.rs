@@ -78,6 +78,21 @@ fn a_step_waits_for_a_monitor_and_then_starts_anyway_unless_it_is_exact() {
 }
 
 #[test]
+fn programs_count_the_cores_of_their_job_or_step_unless_the_user_sets_a_number() {
+    let Some(lab) = Lab::with_machines(&[&["--cpu", "8"]]) else { return };
+    lab.share_borgcfg();
+    fs::write(lab.path("next.sh"), "#!/bin/sh\n#SBATCH -J next -o next\nnproc").unwrap();
+    let script = r#"#SBATCH -N1 -n2 -c3
+        nproc; srun -Q nproc; srun -n1 nproc; srun -n1 -c1 nproc; srun -n1 --exact --export=NONE nproc
+        OMP_NUM_THREADS=5 srun -n1 nproc
+        ./borgcfg submit next.sh > /dev/null"#;
+    assert_eq!(lab.output_of(script, &[]), "6\n3\n3\n6\n1\n3\n5\n");
+    lab.cell.wait("next", "finished");
+    assert_eq!(lab.read("next"), "1\n");
+    assert_eq!(lab.output_of("#SBATCH --export=ALL,OMP_NUM_THREADS=7\nnproc", &[]), "7\n");
+}
+
+#[test]
 fn srun_waits_for_a_program_that_outlives_its_terminated_wrapper_but_not_for_a_daemon() {
     let Some(lab) = Lab::with_machines(&[&[]]) else { return };
     // The step with the daemon takes as long as `srun` usually waits for late output.

@@ -11,10 +11,11 @@ use client::{Client, Session};
 
 use crate::syntax::even_shares;
 use crate::{
-    CELL_SOCKET, CELL_SOCKET_VARIABLE, Node, Settings, TOOLS_FOLDER, client_config, variable,
+    CELL_SOCKET, CELL_SOCKET_VARIABLE, Node, Settings, TOOLS_FOLDER, client_config, threads,
+    variable,
 };
 
-/// Variables that a script gets unless its submitter has set them. A job sees all cores of its machine, so Open MPI 4 and 5
+/// Variables that a script gets unless its submitter has set them. A job may run on any core of its machine, so Open MPI 4 and 5
 /// and Intel MPI would bind the ranks of all jobs there to the same first cores.
 const DEFAULT_VARIABLES: [(&str, &str); 4] = [
     ("ENVIRONMENT", "BATCH"),
@@ -51,7 +52,9 @@ pub(super) fn client() -> Client {
 }
 
 impl Job {
-    pub(super) fn new(settings: Settings) -> anyhow::Result<Self> {
+    pub(super) fn new(mut settings: Settings) -> anyhow::Result<Self> {
+        // A job can have more cores than its processes need.
+        settings.cpus_per_node = settings.cpus_per_node.max(crate::core_count());
         let list: String = variable(NODES_VARIABLE)
             .context("the list of the job's nodes is longer than 120 KiB")?;
         let (nodes, machine) = (Node::list(&list), required::<String>("BORG_MACHINE")?);
@@ -109,6 +112,11 @@ impl Job {
             if std::env::var_os(name).is_none() {
                 set(name, value.to_owned());
             }
+        }
+        for (name, value) in
+            threads::variables(self.settings.cpus_per_node, |name| std::env::var_os(name))
+        {
+            set(name, value);
         }
         if self.array_id.is_some() {
             set("SLURM_ARRAY_JOB_ID", self.run.task.job.to_string());

@@ -80,6 +80,8 @@ pub(super) struct Options {
     pub information: Option<String>,
     pub ignored: Vec<String>,
     pub overlaps: bool,
+    /// Whether the command line has `--cpus-per-task`.
+    pub states_cpus: bool,
 }
 
 impl Options {
@@ -142,7 +144,10 @@ impl Options {
             "cpus-per-task" if count(value).is_err() => {
                 self.ignored.push(format!("--{name}={value}"))
             }
-            "cpus-per-task" => request.cpus_per_process = Some(count(value)?),
+            "cpus-per-task" => {
+                request.cpus_per_process = Some(count(value)?);
+                self.states_cpus = true;
+            }
             "gpus" => request.gpus = Some(GpuRequest::InAll(gpus()?)),
             "gres" if !value.contains("gpu") && !value.eq_ignore_ascii_case("none") => {
                 self.ignored.push(format!("--gres={value}"))

@@ -1,7 +1,7 @@
 //! Works out the program, the environment and the input of each process of a step.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -9,11 +9,11 @@ use cell::internal::{NODES_VARIABLE, fill_file_pattern};
 use rustix::fs::Access;
 
 use super::options::Options;
-use crate::allocation::{GpuRequest, Part, Step};
+use crate::allocation::{GpuRequest, Part, Sharing, Step};
 use crate::processes::PROPAGATED_LIMITS;
 use crate::protocol::{Input, Order, ProcessOrder};
 use crate::syntax::{job_placeholder, per_node};
-use crate::{Node, variable};
+use crate::{Node, threads, variable};
 
 /// The daemons that `mpiexec` starts through `srun`: those of MPICH, Intel MPI, and Open MPI 4 and 5.
 const MPI_DAEMONS: [&str; 4] = ["hydra_pmi_proxy", "hydra_bstrap_proxy", "orted", "prted"];
@@ -83,6 +83,11 @@ pub(super) fn order(options: &Options, step: &Step, part: &Part) -> anyhow::Resu
             .into_iter()
             .map(|(name, value)| (name.into(), value.into())),
     );
+    let threads = threads::variables(cores_per_process(options, part), |name| {
+        environment.get(OsStr::new(name)).cloned()
+    });
+    let threads: Vec<_> = threads.map(|(name, value)| (name.into(), value.into())).collect();
+    environment.extend(threads);
     // A single process that does not read its input leaves it to the script, as in `while read …; do srun …; done`.
     let is_alone =
         step.process_count() == 1 || (step.is_started_by_each_node && part.ranks.len() == 1);
@@ -113,6 +118,15 @@ pub(super) fn order(options: &Options, step: &Step, part: &Part) -> anyhow::Resu
             .into(),
         processes: part.ranks.iter().enumerate().map(process).collect(),
     })
+}
+
+/// As under Slurm, the processes of a step share all cores of their node, unless an option says how many they need.
+fn cores_per_process(options: &Options, part: &Part) -> u32 {
+    let requested = options.request.cpus_per_process.unwrap_or(1);
+    if options.states_cpus || options.request.sharing == Sharing::Exclusive {
+        return requested;
+    }
+    requested.max(crate::core_count() / u32::try_from(part.ranks.len()).unwrap_or(u32::MAX))
 }
 
 fn has_no_input() -> bool {
