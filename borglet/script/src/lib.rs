@@ -16,6 +16,7 @@
 //! - `srun`, `scontrol`: the commands that scripts call.
 //! - `allocation`: which nodes, ranks and GPUs a job step gets.
 //! - `queue`: when a job step starts.
+//! - `mpi`: connects the ranks of `srun --mpi`.
 //! - `processes`: runs the processes that a step has on one node.
 //! - `protocol`: the messages between all of these.
 //! - `signals`: caught signals, and whether the job is stopping.
@@ -24,6 +25,7 @@
 
 mod allocation;
 mod launcher;
+mod mpi;
 mod processes;
 mod protocol;
 mod queue;

@@ -57,6 +57,18 @@ pub(crate) struct Order {
     pub processes: Vec<ProcessOrder>,
 }
 
+impl Order {
+    /// Makes the present command the last arguments of another program.
+    pub(crate) fn wrap(
+        &mut self,
+        program: OsString,
+        arguments: impl IntoIterator<Item = OsString>,
+    ) {
+        let wrapped = std::mem::replace(&mut self.program, program);
+        self.arguments.splice(..0, arguments.into_iter().chain([wrapped]));
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ProcessOrder {
     pub rank: u32,

@@ -53,6 +53,19 @@ fn an_mpi_program_sends_large_messages_within_and_between_machines() {
     // Open MPI prints this, and copies more slowly, if process_vm_readv(2) is refused.
     assert!(!output.contains("errno") && !output.contains("srun:"), "{output}");
 
+    let script = r#"#SBATCH --nodes=2 --ntasks-per-node=2
+        mkdir bin; ln -s "$(command -v mpiexec.openmpi)" bin/mpiexec; PATH=$PWD/bin:$PATH
+        srun --mpi=pmix --label ./ring
+        srun --mpi=pmi2 -N1 -n2 ./ring
+        srun --mpi=pmix -n3 -m cyclic sh -c 'echo $PMIX_RANK $SLURM_PROCID $SLURM_NODEID' | sort
+        srun --mpi=pmix sh -c '[ $SLURM_PROCID != 3 ] && exec ./ring' 2> /dev/null || echo failed
+        srun --mpi=pmix -K0 sh -c '[ $SLURM_PROCID = 1 ] && exec ./ring abort; ./ring; exec sleep infinity' 2> /dev/null || echo aborted"#;
+    assert_eq!(
+        lab.output_of(script, &[]),
+        "0: 4 ranks on 2 hosts, 0 wrong values\n2 ranks on 1 hosts, 0 wrong values\n\
+         0 0 0\n1 1 1\n2 2 0\nfailed\naborted\n"
+    );
+
     // A rank may use any core, because other jobs share the machine.
     let cores = "grep Cpus_allowed_list /proc/self/status";
     assert_eq!(lab.output_of(&format!("mpiexec.openmpi {cores}"), &[]), lab.output_of(cores, &[]));

@@ -57,9 +57,8 @@ fn steps_work_after_a_script_has_emptied_its_scratch_space_and_in_a_burst() {
         ls -A "$SLURM_TMPDIR"
         srun -Q rm -rf "$TMPDIR" 2> /dev/null
         srun -Q --overlap sleep infinity &
-        for step in $(seq 40); do srun -N1 -n1 -r1 echo & done | wc -l
-        for step in 1 2; do srun --mpi=pmix true; done 2>&1 | grep -c mpiexec"#;
-    assert_eq!(lab.output_of(script, &[]), "40\n2\n");
+        for step in $(seq 40); do srun -N1 -n1 -r1 echo & done | wc -l"#;
+    assert_eq!(lab.output_of(script, &[]), "40\n");
 }
 
 #[test]
@@ -90,6 +89,17 @@ fn programs_count_the_cores_of_their_job_or_step_unless_the_user_sets_a_number()
     lab.cell.wait("next", "finished");
     assert_eq!(lab.read("next"), "1\n");
     assert_eq!(lab.output_of("#SBATCH --export=ALL,OMP_NUM_THREADS=7\nnproc", &[]), "7\n");
+}
+
+#[test]
+fn a_step_with_mpi_runs_with_a_warning_if_mpiexec_fails() {
+    let Some(lab) = Lab::with_machines(&[&[]]) else { return };
+    let script = "ln -s /bin/false mpiexec; PATH=$PWD:$PATH srun --mpi=pmix -n2 echo ran";
+    let output = lab.output_of(script, &[]);
+    assert!(
+        output.contains("ranks are not connected") && output.ends_with("ran\nran\n"),
+        "{output}"
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-/* Passes a message of 8 MiB from each MPI rank to the next, and counts the wrong values and the hosts. */
+/* Passes a message of 8 MiB from each MPI rank to the next, and counts the wrong values and the hosts. With an argument, it aborts. */
 #include <mpi.h>
 #include <stdio.h>
 
@@ -11,6 +11,7 @@ int main(int argc, char **argv) {
     MPI_Init(&argc, &argv);
     MPI_Comm_rank(MPI_COMM_WORLD, &rank);
     MPI_Comm_size(MPI_COMM_WORLD, &size);
+    if (argc > 1 && rank == 1) MPI_Abort(MPI_COMM_WORLD, 1);
     MPI_Comm_split_type(MPI_COMM_WORLD, MPI_COMM_TYPE_SHARED, 0, MPI_INFO_NULL, &host);
     MPI_Comm_rank(host, &rank_on_host);
 

@@ -24,9 +24,10 @@ use self::options::Options;
 use self::output::Output;
 use self::watch::Watch;
 use crate::allocation::{GpuRequest, Part, Step};
+use crate::mpi::Mpiexec;
 use crate::protocol::{Control, Input, Request, ask_launcher, receive};
 use crate::queue::Outline;
-use crate::{STATE_FOLDER, note, signals, syntax, variable};
+use crate::{STATE_FOLDER, mpi, note, signals, syntax, variable};
 
 /// Exit code for a wrong command line.
 const BAD_INPUT: u8 = 2;
@@ -38,6 +39,9 @@ pub(crate) fn exit_code(status: ExitStatus) -> u8 {
 }
 
 pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    if let Some(result) = mpi::run_by_role(arguments).await {
+        return result;
+    }
     let mut options = match Options::read(arguments) {
         Ok(options) => options,
         Err(problem) => {
@@ -57,7 +61,15 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<ExitCode> {
         step.parts.iter().filter(|part| part.is_here() || !step.is_started_by_each_node).collect();
     let output = Output::open(&options, &step, &parts)?;
     let orders = parts.iter().map(|&part| Ok((part, orders::order(&options, &step, part)?)));
-    let orders = orders.collect::<anyhow::Result<Vec<_>>>()?;
+    let mut orders = orders.collect::<anyhow::Result<Vec<_>>>()?;
+    let mpiexec = start_mpiexec(&options, &step).await;
+    if mpiexec.is_some() {
+        // `mpiexec` does not notice a rank that fails before `MPI_Init`, and the other ranks would wait for it.
+        options.kills_on_bad_exit.get_or_insert(true);
+        for (_, order) in &mut orders {
+            mpi::wrap_ranks(order, step.id);
+        }
+    }
     let forwards_input = orders
         .iter()
         .flat_map(|(_, order)| &order.processes)
@@ -74,7 +86,7 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<ExitCode> {
             warned.broadcast(&Control::Signal(signal));
         }
     });
-    Ok(Watch::new(&options, &parts, links, output).run(events, signals).await.into())
+    Ok(Watch::new(&options, &parts, links, output).run(events, signals, mpiexec).await.into())
 }
 
 /// Takes the options that the command line leaves open from the variables that `sbatch` sets.
@@ -92,6 +104,8 @@ fn inherit_job_options(options: &mut Options) {
     request.cpus_per_process =
         request.cpus_per_process.or(count("SRUN_CPUS_PER_TASK")).or(count("SLURM_CPUS_PER_TASK"));
     options.gpu_binding = options.gpu_binding.take().or(text("SLURM_GPU_BIND"));
+    options.connects_ranks =
+        options.connects_ranks.or(text("SLURM_MPI_TYPE").map(|kind| kind != "none"));
     options.appends = options.appends.or(text("SLURM_OPEN_MODE").map(|mode| mode.starts_with('a')));
 }
 
@@ -103,6 +117,20 @@ fn step_request(options: &Options) -> Request {
         return Request::Allocate(request);
     }
     Request::Queue { request, command: Outline::of(&options.command), is_quiet: options.is_quiet }
+}
+
+/// A step starts even if its ranks cannot be connected, because scripts also pass `--mpi` to programs that do not use MPI.
+async fn start_mpiexec(options: &Options, step: &Step) -> Option<Mpiexec> {
+    if options.connects_ranks != Some(true) || options.starts_mpi_daemons() {
+        return None;
+    }
+    let started = Mpiexec::start(step).await;
+    if let Err(error) = &started
+        && !options.is_quiet
+    {
+        note(&format!("srun: warning: the MPI ranks are not connected: {error:#}"));
+    }
+    started.ok()
 }
 
 fn write_notes(options: &Options, step: &Step) {
@@ -117,8 +145,11 @@ fn write_notes(options: &Options, step: &Step) {
     if step.process_count() > 1
         && !options.starts_mpi_daemons()
         && speaks_for_job
-        && (is_first_time() || options.asks_for_pmi)
+        && options.connects_ranks.is_none()
+        && is_first_time()
     {
-        note("srun: note: this srun does not connect MPI ranks; start MPI programs with mpiexec");
+        note(
+            "srun: note: start MPI programs with mpiexec or with srun --mpi=pmix, or else their ranks are not connected",
+        );
     }
 }

@@ -9,12 +9,12 @@ use crate::syntax::{self, count};
 
 /// Each option is written `LONG` or `LONG/SHORT`. A `=` follows if it needs a value, and a `?` if it may have one.
 const HONOURED: &str = "chdir/D= cpus-per-task/c= distribution/m= error/e= exact exclude/x= exclusive? export= gpu-bind= gpus/G= \
-    gpus-per-node= gpus-per-task= gres= help/h input/i= kill-on-bad-exit/K? label/l nodelist/w= nodes/N= ntasks/n= \
+    gpus-per-node= gpus-per-task= gres= help/h input/i= kill-on-bad-exit/K? label/l mpi= nodelist/w= nodes/N= ntasks/n= \
     ntasks-per-node= open-mode= output/o= overlap quiet/Q relative/r= tasks-per-node= time/t= unbuffered/u version/V wait/W= jobid=";
 
 /// Options that only tune performance or messages, or that mean nothing inside a job under Slurm either.
 const HARMLESS: &str = "accel-bind= account/A= comment= cores-per-socket= cpu-bind= cpu-freq= disable-status/X external-launcher \
-    gpu-freq= gres-flags= hint= job-name/J= mem-bind= mpi= network= no-kill/k? ntasks-per-core= ntasks-per-socket= overcommit/O \
+    gpu-freq= gres-flags= hint= job-name/J= mem-bind= network= no-kill/k? ntasks-per-core= ntasks-per-socket= overcommit/O \
     oversubscribe/s partition/p= preserve-env/E propagate? qos/q= reservation= slurmd-debug= sockets-per-node= threads-per-core= \
     verbose/v whole";
 
@@ -71,8 +71,9 @@ pub(super) struct Options {
     pub has_labels: bool,
     pub is_unbuffered: bool,
     pub is_quiet: bool,
-    pub asks_for_pmi: bool,
-    pub kills_on_bad_exit: bool,
+    /// Whether `--mpi` names an interface other than `none`.
+    pub connects_ranks: Option<bool>,
+    pub kills_on_bad_exit: Option<bool>,
     pub time_limit_seconds: Option<u32>,
     /// Time from the end of the first process to the end of the step.
     pub wait_seconds: Option<u32>,
@@ -164,7 +165,7 @@ impl Options {
                 request.is_cyclic = value.starts_with("cyclic")
             }
             "exact" | "exclusive" => request.sharing = Sharing::Exclusive,
-            "mpi" => self.asks_for_pmi = value != "none",
+            "mpi" => self.connects_ranks = Some(value != "none"),
             "overlap" => self.overlaps = true,
             "chdir" => self.directory = text,
             "export" => self.export = text,
@@ -175,7 +176,7 @@ impl Options {
             "label" => self.has_labels = true,
             "unbuffered" => self.is_unbuffered = true,
             "quiet" => self.is_quiet = true,
-            "kill-on-bad-exit" => self.kills_on_bad_exit = value != "0",
+            "kill-on-bad-exit" => self.kills_on_bad_exit = Some(value != "0"),
             "time" => self.time_limit_seconds = syntax::time(value)?,
             "wait" => self.wait_seconds = Some(number()?).filter(|&seconds| seconds > 0),
             "jobid" if text == crate::variable("SLURM_JOB_ID") => {}
@@ -240,7 +241,9 @@ mod tests {
         {
             let options = read(&format!("{line} echo -n 3")).unwrap();
             assert!(
-                options.has_labels && options.kills_on_bad_exit && options.ignored.is_empty(),
+                options.has_labels
+                    && options.kills_on_bad_exit == Some(true)
+                    && options.ignored.is_empty(),
                 "{line}"
             );
             assert_eq!(options.request.process_count, Some(2));

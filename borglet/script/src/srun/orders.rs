@@ -36,7 +36,7 @@ impl Options {
 }
 
 impl Step {
-    pub(super) fn process_count(&self) -> usize {
+    pub(crate) fn process_count(&self) -> usize {
         self.parts.iter().map(|part| part.ranks.len()).sum()
     }
 
@@ -66,7 +66,7 @@ impl Step {
 
 impl Part {
     /// Returns whether this is the node on which `srun` runs.
-    pub(super) fn is_here(&self) -> bool {
+    pub(crate) fn is_here(&self) -> bool {
         variable::<String>("BORG_MACHINE").is_some_and(|machine| machine == self.name)
     }
 }

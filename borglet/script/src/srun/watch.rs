@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
+use std::pin::pin;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::exit_code;
 use super::links::{Event, Links};
 use super::options::Options;
 use super::output::Output;
 use crate::allocation::Part;
+use crate::mpi::Mpiexec;
 use crate::note;
 use crate::processes::KILL_WAIT;
 use crate::protocol::{Control, Report};
@@ -23,6 +25,9 @@ use crate::signals::{POLL_EVERY, is_stopping};
 /// Time for which `srun` waits for the master to stop the job after a node has gone. If `srun` failed at once, the script
 /// would end with a failure of its own, and the job would not run again.
 const VERDICT_WAIT: Duration = Duration::from_secs(300);
+
+/// Time for which `mpiexec` may clean up after the last rank, before it is killed.
+const MPIEXEC_END_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) struct Watch<'a> {
     options: &'a Options,
@@ -72,14 +77,24 @@ impl<'a> Watch<'a> {
         mut self,
         mut events: Receiver<Event>,
         mut signals: UnboundedReceiver<Signal>,
+        mpiexec: Option<Mpiexec>,
     ) -> u8 {
+        let mut mpiexec_runs = mpiexec.is_some();
+        let mut mpi_failure = pin!(async { mpiexec?.failure().await });
         while !self.running.is_empty() {
             let deadline = sleep_until(self.deadline.unwrap_or_else(Instant::now));
             tokio::select! {
                 Some(event) = events.recv() => self.take(event),
                 Some(signal) = signals.recv() => self.forward(signal),
                 () = deadline, if self.deadline.is_some() => self.escalate(),
+                failure = &mut mpi_failure, if mpiexec_runs => {
+                    mpiexec_runs = false;
+                    self.mpiexec_ended(failure);
+                }
             }
+        }
+        if mpiexec_runs {
+            let _ = timeout(MPIEXEC_END_WAIT, mpi_failure).await;
         }
         while self.node_gone_at.is_some_and(|at| at.elapsed() < VERDICT_WAIT) && !is_stopping() {
             sleep(POLL_EVERY).await;
@@ -91,6 +106,15 @@ impl<'a> Watch<'a> {
         // When the job stops, each launcher signals the processes of its node. A second SIGTERM could abort a checkpoint.
         if signal != Signal::SIGTERM || !is_stopping() {
             self.links.broadcast(&Control::Signal(signal as i32));
+        }
+    }
+
+    /// Without `mpiexec`, the remaining ranks would wait for each other forever.
+    fn mpiexec_ended(&mut self, failure: Option<String>) {
+        if let Some(failure) = failure.filter(|_| !is_stopping()) {
+            note(&format!("srun: error: {failure}"));
+            self.highest_code = self.highest_code.max(1);
+            self.end_within(Duration::ZERO);
         }
     }
 
@@ -155,7 +179,7 @@ impl<'a> Watch<'a> {
         if self.node_gone_at.is_some() {
             return;
         }
-        if !status.success() && self.options.kills_on_bad_exit {
+        if !status.success() && self.options.kills_on_bad_exit == Some(true) {
             self.end_within(Duration::ZERO);
         } else if let Some(seconds) = self.options.wait_seconds {
             self.end_within(Duration::from_secs(seconds.into()));
