@@ -9,14 +9,15 @@ use crate::syntax::{self, count};
 
 /// Each option is written `LONG` or `LONG/SHORT`. A `=` follows if it needs a value, and a `?` if it may have one.
 const HONOURED: &str = "chdir/D= cpus-per-task/c= distribution/m= error/e= exact exclude/x= exclusive? export= gpu-bind= gpus/G= \
-    gpus-per-node= gpus-per-task= gres= help/h input/i= kill-on-bad-exit/K? label/l mpi= nodelist/w= nodes/N= ntasks/n= \
-    ntasks-per-node= open-mode= output/o= overlap quiet/Q relative/r= tasks-per-node= time/t= unbuffered/u version/V wait/W= jobid=";
+    gpus-per-node= gpus-per-task= gres= help/h input/i= jobid= kill-on-bad-exit/K? label/l mpi= nodelist/w= nodes/N= ntasks/n= \
+    ntasks-per-node= open-mode= output/o= overlap quiet/Q relative/r= task-prolog= tasks-per-node= time/t= unbuffered/u \
+    version/V wait/W=";
 
 /// Options that only tune performance or messages, or that mean nothing inside a job under Slurm either.
 const HARMLESS: &str = "accel-bind= account/A= comment= cores-per-socket= cpu-bind= cpu-freq= disable-status/X external-launcher \
-    gpu-freq= gres-flags= hint= job-name/J= mem-bind= network= no-kill/k? ntasks-per-core= ntasks-per-socket= overcommit/O \
-    oversubscribe/s partition/p= preserve-env/E propagate? qos/q= reservation= slurmd-debug= sockets-per-node= threads-per-core= \
-    verbose/v whole";
+    extra-node-info/B= gpu-freq= gres-flags= hint= job-name/J= mail-type= mail-user= mem-bind= network= nice? no-kill/k? \
+    ntasks-per-core= ntasks-per-socket= overcommit/O oversubscribe/s partition/p= preserve-env/E propagate? qos/q= reservation= \
+    slurmd-debug= sockets-per-node= threads-per-core= verbose/v whole";
 
 /// Options that are ignored with a note, because the step may use more, or get less, than they say.
 const IGNORED: &str = "constraint/C= cpus-per-gpu= immediate/I? mem= mem-per-cpu= mem-per-gpu= profile= pty resv-ports? signal=";
@@ -63,6 +64,7 @@ pub(super) struct Options {
     pub command: Vec<OsString>,
     pub directory: Option<String>,
     pub export: Option<String>,
+    pub prolog: Option<String>,
     pub input: Option<String>,
     pub output: Option<String>,
     pub error: Option<String>,
@@ -169,6 +171,7 @@ impl Options {
             "overlap" => self.overlaps = true,
             "chdir" => self.directory = text,
             "export" => self.export = text,
+            "task-prolog" => self.prolog = text,
             "input" => self.input = text,
             "output" => self.output = text,
             "error" => self.error = text,

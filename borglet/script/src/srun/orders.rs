@@ -106,7 +106,7 @@ pub(super) fn order(options: &Options, step: &Step, part: &Part) -> anyhow::Resu
             .file_of(options.input.as_deref(), part, rank)
             .map_or(own_input.clone(), Input::File),
     };
-    Ok(Order {
+    let mut order = Order {
         program: program(&options.command[0], &directory),
         arguments: options.command[1..].to_vec(),
         environment,
@@ -117,7 +117,14 @@ pub(super) fn order(options: &Options, step: &Step, part: &Part) -> anyhow::Resu
             .map(|resource| rustix::process::getrlimit(resource).current)
             .into(),
         processes: part.ranks.iter().enumerate().map(process).collect(),
-    })
+    };
+    if let Some(prolog) = &options.prolog {
+        let arguments = ["-c", include_str!("prolog.sh"), "srun", prolog];
+        // Unlike some other shells, bash passes exported functions on, such as `module`.
+        let shell = if Path::new("/bin/bash").exists() { "/bin/bash" } else { "/bin/sh" };
+        order.wrap(shell.into(), arguments.map(OsString::from));
+    }
+    Ok(order)
 }
 
 /// As under Slurm, the processes of a step share all cores of their node, unless an option says how many they need.
