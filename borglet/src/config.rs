@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use borglet_init::UserNamespaces;
 use callers::Security;
 use cell::borglet::MachineCapacity;
 use cell::{Bytes, MilliCpu};
@@ -201,6 +202,12 @@ pub(crate) struct RunArgs {
     /// System accounts are never used. This option needs root, and a cell that requires authentication.
     #[arg(long, conflicts_with = "insecure")]
     pub run_as_owner: bool,
+    /// Let tasks start containers of their own, as Apptainer does
+    ///
+    /// Tasks can then create user namespaces and mount file systems in them, which exposes more of the kernel to them.
+    /// This option needs root.
+    #[arg(long)]
+    allow_user_namespaces: bool,
     /// Size at which a task's log file is rotated
     #[arg(long, value_name = "BYTES", default_value = "10MiB", value_parser = bytes)]
     pub log_size: Bytes,
@@ -316,11 +323,17 @@ impl RunArgs {
         );
         let is_root = rustix::process::geteuid().is_root();
         ensure!(is_root || !self.run_as_owner, "--run-as-owner needs root");
+        // Without root a task's user owns its cgroup, and could raise the limits through a mount of its own.
+        ensure!(is_root || !self.allow_user_namespaces, "--allow-user-namespaces needs root");
         ensure!(
             !is_root || self.cgroups == Cgroups::Required,
             "--cgroups optional is for a borglet without root"
         );
         Ok(())
+    }
+
+    pub(crate) const fn user_namespaces(&self) -> UserNamespaces {
+        if self.allow_user_namespaces { UserNamespaces::Allowed } else { UserNamespaces::Refused }
     }
 
     /// Returns the server of metrics, if one is asked for.

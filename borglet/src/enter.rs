@@ -8,7 +8,7 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 
 use anyhow::Context;
-use borglet_init::Enter;
+use borglet_init::{Enter, Run};
 use proto::node::Terminal;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal};
@@ -75,13 +75,20 @@ async fn prepare(
     } else {
         (contained.record.given.ids, contained.env.clone(), PathBuf::from("/tmp"))
     };
+    // The machine's own programs have no capabilities. But they may have moved into namespaces that their user controls, which
+    // root must not join, so the command joins those of the container's first process.
+    let (pid, capabilities) = if ids.is_some() && !has_own_files(&contained.record.task) {
+        (Run::read(&contained.folder)?.context("the task is not running")?.pid, 0)
+    } else {
+        (pid, capabilities_of(pid)?)
+    };
     let account = contained.record.given.account.as_ref();
     let account = account.filter(|_| !has_own_files(&contained.record.task));
     Ok(Enter {
         pid,
         cgroups: contained.group.folders_of(pid)?,
         oom_score_adj: oom_score_adj(&contained.record.task),
-        capabilities: capabilities_of(pid)?,
+        capabilities,
         ids,
         groups: account.map(|it| it.groups.clone()).unwrap_or_default(),
         has_own_users: ids.is_some() && has_own_users(pid)?,
@@ -89,6 +96,7 @@ async fn prepare(
         env,
         folder,
         has_terminal: false,
+        user_namespaces: containers.user_namespaces(&contained.record.task),
     })
 }
 

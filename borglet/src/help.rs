@@ -17,7 +17,7 @@ const OPTIONS: &[Group] = &[
     },
     Group {
         heading: "Running tasks",
-        common: "run-as-owner",
+        common: "run-as-owner allow-user-namespaces",
         other: "cgroups cgroup-parent uids secrets hide spares init oci-runtime cri",
     },
     Group {

@@ -247,6 +247,7 @@ async fn serve(
         log_file_count: args.log_files,
         hidden: Some(Hidden::new(&args, &place.data, Arc::clone(&members.trust))),
         uids: Some(args.uids.clone()),
+        user_namespaces: args.user_namespaces(),
     };
     // The socket need not exist yet: the runtime may start after the borglet.
     let socket = args.cri.clone().unwrap_or_else(|| PathBuf::from(SOCKET_DEFAULT));
@@ -262,7 +263,7 @@ async fn serve(
     let (events, receiver) = mpsc::unbounded_channel();
     // Spare containers save the time of joining cgroups.
     let spare_count = if unenforced.is_some() { 0 } else { args.spares.into() };
-    let spares = Spares::new(spare_count, is_root, &hierarchy)?;
+    let spares = Spares::new(spare_count, is_root, args.user_namespaces(), &hierarchy)?;
     let masters =
         if args.master.is_empty() { members.masters.clone() } else { args.master.clone() };
     let names = (!masters.is_empty() && !args.no_proxy).then(|| Names::open(&place.data));

@@ -113,7 +113,7 @@ fn attempt(enter: &Enter) -> Step<u8> {
     }
     rustix::thread::set_no_new_privs(true).at("no_new_privs")?;
     limit_rights(enter.capabilities)?;
-    seccomp::apply()?;
+    seccomp::apply(enter.user_namespaces)?;
     let signals = Signals::block().at("signals")?;
     signals.unblock_in(&mut command);
     let spawned = command.spawn().at(&enter.command[0]);

@@ -84,6 +84,19 @@ pub struct Spare {
     pub cgroups: Vec<PathBuf>,
     /// Whether the program will have its own user ([`Process::ids`]).
     pub has_user: bool,
+    /// What the program may do with namespaces ([`Process::user_namespaces`]).
+    #[serde(default)]
+    pub user_namespaces: UserNamespaces,
+}
+
+/// Whether a program may create user namespaces and mount file systems in them, as Apptainer does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UserNamespaces {
+    /// The system calls for namespaces and mounts fail.
+    #[default]
+    Refused,
+    /// The kernel decides, as for any user without privileges.
+    Allowed,
 }
 
 /// The permission to run the program.
@@ -163,6 +176,9 @@ pub struct Process {
     /// What a batch script needs in addition.
     #[serde(default)]
     pub script: Option<Script>,
+    /// Whether the program may start containers of its own.
+    #[serde(default)]
+    pub user_namespaces: UserNamespaces,
 }
 
 /// Settings of a program that is the launcher of a batch script. Missing folders of its output files are created.
@@ -252,6 +268,9 @@ pub struct Enter {
     /// Whether the standard streams are a terminal, which the command gets to itself.
     #[serde(default)]
     pub has_terminal: bool,
+    /// Whether the command may start containers of its own.
+    #[serde(default)]
+    pub user_namespaces: UserNamespaces,
 }
 
 impl Run {

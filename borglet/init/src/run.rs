@@ -7,7 +7,9 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-use borglet_init::{Container, EXIT_FILE, Exit, Go, Launch, Run, Spare, TERMINATED_FILE, Told};
+use borglet_init::{
+    Container, EXIT_FILE, Exit, Go, Launch, Run, Spare, TERMINATED_FILE, Told, UserNamespaces,
+};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -18,6 +20,7 @@ use serde::de::DeserializeOwned;
 use crate::exit_note::{ExitNote, create_in};
 use crate::logs::Logs;
 use crate::outputs::Outputs;
+use crate::setup::Rights;
 use crate::signals::Signals;
 use crate::{paths, seccomp, setup};
 
@@ -70,11 +73,14 @@ pub(crate) fn run() -> ExitCode {
         if let Container::Process(process) = &launch.container {
             setup::leave(process.ids.is_some())?;
         }
-        let has_user = match &launch.container {
-            Container::Process(process) => Some(process.ids.is_some()),
+        let rights = match &launch.container {
+            Container::Process(process) => Some(Rights {
+                has_user: process.ids.is_some(),
+                user_namespaces: process.user_namespaces,
+            }),
             Container::Oci { .. } => None,
         };
-        fork(answers, || first(&launch, Prepared::new(has_user)?, messages, answers))
+        fork(answers, || first(&launch, Prepared::new(rights)?, messages, answers))
     })
 }
 
@@ -89,7 +95,8 @@ pub(crate) fn wait() -> ExitCode {
         enter_groups(&spare.cgroups)?;
         setup::leave(spare.has_user)?;
         fork(answers, || {
-            let prepared = Prepared::new(Some(spare.has_user))?;
+            let Spare { has_user, user_namespaces, .. } = spare;
+            let prepared = Prepared::new(Some(Rights { has_user, user_namespaces }))?;
             answer(answers, &Told::Waiting);
             if prepared.is_gone_before(&messages)? {
                 return Ok(());
@@ -182,12 +189,11 @@ struct Prepared {
 }
 
 impl Prepared {
-    /// `has_user` says whether a program with the machine's files gets its own user; `None` for OCI
-    /// runtimes.
-    fn new(has_user: Option<bool>) -> Step<Self> {
+    /// `rights` are those of a program with the machine's files; `None` for OCI runtimes.
+    fn new(rights: Option<Rights>) -> Step<Self> {
         let own = Run::own().at("/proc/self")?;
         let signals = Signals::block().at("signals")?;
-        let program = has_user.map(|has_user| Program::begin(&signals, has_user)).transpose()?;
+        let program = rights.map(|rights| Program::begin(&signals, rights)).transpose()?;
         Ok(Self { own, signals, program })
     }
 
@@ -267,8 +273,10 @@ fn first(launch: &Launch, prepared: Prepared, mut messages: Messages, answers: &
         }
     };
     answer(answers, &Told::Started);
-    if matches!(launch.container, Container::Process(_)) && seccomp::apply().is_err() {
-        // The program applied the same filter to itself, so this should not fail. If it does, run
+    if matches!(launch.container, Container::Process(_))
+        && seccomp::apply(UserNamespaces::Refused).is_err()
+    {
+        // The program applied such a filter to itself, so this should not fail. If it does, run
         // nothing.
         let _ = nix::sys::signal::kill(program, Signal::SIGKILL);
     }
@@ -296,7 +304,7 @@ struct Program {
 }
 
 impl Program {
-    fn begin(signals: &Signals, has_user: bool) -> Step<Self> {
+    fn begin(signals: &Signals, rights: Rights) -> Step<Self> {
         setup::begin()?;
         let pipe = || std::io::pipe().at("pipe");
         let ((messages, launch), (failed, fails)) = (pipe()?, pipe()?);
@@ -314,7 +322,7 @@ impl Program {
                 let becomes = || -> Step<std::convert::Infallible> {
                     rustix::stdio::dup2_stdout(&out).at("standard output")?;
                     rustix::stdio::dup2_stderr(&err).at("standard error")?;
-                    setup::restrict(has_user)?;
+                    setup::restrict(rights)?;
                     answers.write_all(b"\n").at("reporting that the process is ready")?;
                     let mut messages =
                         Messages(BufReader::new(File::from(OwnedFd::from(messages))));

@@ -4,6 +4,7 @@
 //! container runtimes: kernel modules, loading another kernel, mounts and namespaces,
 //! keys, tracing and profiling of the kernel, clocks, quotas, swap, and I/O ports.
 //! The same goes for 32-bit programs on a 64-bit machine, whose calls have numbers of their own.
+//! An operator can allow 64-bit programs the calls with which they start containers of their own.
 //! MPI libraries copy large messages with process_vm_readv(2) and process_vm_writev(2), so these are allowed: the kernel
 //! checks them like ptrace(2), and a task sees only its own processes.
 //! Source: seccomp(2).
@@ -11,6 +12,7 @@
 mod bits_32;
 mod program;
 
+use borglet_init::UserNamespaces;
 use seccompiler::apply_filter;
 
 use self::program::{Calls, program};
@@ -24,7 +26,7 @@ const OWN_ARCH: u32 = 0xC000_00B7;
 #[cfg(target_arch = "riscv64")]
 const OWN_ARCH: u32 = 0xC000_00F3;
 
-const REFUSED: [i64; 47] = [
+const REFUSED: [i64; 33] = [
     libc::SYS_acct,
     libc::SYS_add_key,
     libc::SYS_bpf,
@@ -33,10 +35,6 @@ const REFUSED: [i64; 47] = [
     libc::SYS_delete_module,
     libc::SYS_fanotify_init,
     libc::SYS_finit_module,
-    libc::SYS_fsconfig,
-    libc::SYS_fsmount,
-    libc::SYS_fsopen,
-    libc::SYS_fspick,
     libc::SYS_init_module,
     libc::SYS_io_uring_enter,
     libc::SYS_io_uring_register,
@@ -46,32 +44,40 @@ const REFUSED: [i64; 47] = [
     libc::SYS_kexec_load,
     libc::SYS_keyctl,
     libc::SYS_lookup_dcookie,
-    libc::SYS_mount,
-    libc::SYS_mount_setattr,
-    libc::SYS_move_mount,
     libc::SYS_move_pages,
     libc::SYS_name_to_handle_at,
     libc::SYS_nfsservctl,
     libc::SYS_open_by_handle_at,
-    libc::SYS_open_tree,
     libc::SYS_perf_event_open,
     libc::SYS_personality,
-    libc::SYS_pivot_root,
     libc::SYS_quotactl,
     libc::SYS_quotactl_fd,
     libc::SYS_reboot,
     libc::SYS_request_key,
-    libc::SYS_setdomainname,
-    libc::SYS_sethostname,
-    libc::SYS_setns,
     libc::SYS_settimeofday,
     libc::SYS_adjtimex,
     libc::SYS_swapoff,
     libc::SYS_swapon,
     libc::SYS_syslog,
+    libc::SYS_userfaultfd,
+];
+
+/// Calls that are refused unless user namespaces are allowed. Without capabilities they affect only a program's own namespaces.
+const FOR_CONTAINERS: [i64; 14] = [
+    libc::SYS_fsconfig,
+    libc::SYS_fsmount,
+    libc::SYS_fsopen,
+    libc::SYS_fspick,
+    libc::SYS_mount,
+    libc::SYS_mount_setattr,
+    libc::SYS_move_mount,
+    libc::SYS_open_tree,
+    libc::SYS_pivot_root,
+    libc::SYS_setdomainname,
+    libc::SYS_sethostname,
+    libc::SYS_setns,
     libc::SYS_umount2,
     libc::SYS_unshare,
-    libc::SYS_userfaultfd,
 ];
 
 #[cfg(target_arch = "x86_64")]
@@ -80,10 +86,15 @@ const REFUSED_HERE: [i64; 2] = [libc::SYS_ioperm, libc::SYS_iopl];
 const REFUSED_HERE: [i64; 0] = [];
 
 /// Applies the filter to this process and everything that it starts.
-pub(crate) fn apply() -> Step<()> {
+pub(crate) fn apply(user_namespaces: UserNamespaces) -> Step<()> {
+    let mut refused = [&REFUSED[..], &REFUSED_HERE].concat();
+    if user_namespaces == UserNamespaces::Refused {
+        refused.extend(FOR_CONTAINERS);
+    }
     let own = Calls {
         arch: OWN_ARCH,
-        refused: REFUSED.into_iter().chain(REFUSED_HERE).collect(),
+        refused,
+        user_namespaces,
         clone: libc::SYS_clone,
         clone3: libc::SYS_clone3,
     };
@@ -131,7 +142,7 @@ mod tests {
         }
         // The filters hold for one thread.
         let results = std::thread::spawn(|| {
-            apply().unwrap();
+            apply(UserNamespaces::Refused).unwrap();
             // getpid, unshare, clone3
             [20, 310, 435].map(call)
         });
@@ -143,7 +154,7 @@ mod tests {
     #[test]
     fn the_same_calls_are_refused_under_all_their_numbers() {
         let results = std::thread::spawn(|| {
-            apply().unwrap();
+            apply(UserNamespaces::Refused).unwrap();
             // getpid, swapoff, clone3, and getpid with the numbers of x32
             [39, 168, 435, 0x4000_0000 + 39].map(call_here)
         });

@@ -11,7 +11,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use borglet_init::{Pinned, Process};
+use borglet_init::{Pinned, Process, UserNamespaces};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{Gid, Pid, Uid, setgid, setgroups, setuid};
@@ -24,6 +24,14 @@ use crate::seccomp;
 
 /// The place where programs expect control groups.
 const CGROUPS: &str = "/sys/fs/cgroup";
+
+/// What has to be known about a program before its process is made.
+#[derive(Clone, Copy)]
+pub(crate) struct Rights {
+    /// Whether the process still has to become another user.
+    pub has_user: bool,
+    pub user_namespaces: UserNamespaces,
+}
 
 /// Returns whether the machine has control groups of version 2 only.
 fn has_version_2() -> bool {
@@ -212,15 +220,14 @@ pub(crate) fn begin() -> Step<()> {
     rustix::thread::set_no_new_privs(true).at("no_new_privs")
 }
 
-/// Drops the capabilities of the program's process. `has_user`: it still has to become another
-/// user.
-pub(crate) fn restrict(has_user: bool) -> Step<()> {
+/// Drops the capabilities of the program's process, and filters its system calls.
+pub(crate) fn restrict(Rights { has_user, user_namespaces }: Rights) -> Step<()> {
     drop_rights(if has_user {
         CapabilitySet::SETUID | CapabilitySet::SETGID
     } else {
         CapabilitySet::empty()
     })?;
-    seccomp::apply()
+    seccomp::apply(user_namespaces)
 }
 
 /// Makes a folder, with everything mounted inside it, appear at a second place.

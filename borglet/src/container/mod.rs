@@ -3,7 +3,7 @@
 //! [`Containers`] is the one trait, and each kind of container has a file. What all kinds have in
 //! common is not part of the trait: the control group holds and kills all processes
 //! ([`crate::cgroup::Group`]), and the process id of the program is enough to signal it and to
-//! enter its container.
+//! find its container.
 //!
 //! Modules:
 //! - `shim`: containers whose first process is `borglet-init`: the machine's own programs, and OCI
@@ -25,7 +25,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use borglet_init::Exit;
+use borglet_init::{Exit, UserNamespaces};
 use cell::borglet::WantedTask;
 
 pub(crate) use self::command::without_private_words;
@@ -140,6 +140,11 @@ pub(crate) trait Containers: Debug + Send + Sync {
 
     /// Returns the program's process id on the machine; `None` if it is not running.
     async fn pid(&self, task: Arc<Contained>) -> anyhow::Result<Option<i32>>;
+
+    /// Returns whether a command in a task's container may start containers of its own.
+    fn user_namespaces(&self, _task: &WantedTask) -> UserNamespaces {
+        UserNamespaces::Refused
+    }
 
     /// Removes what is left of a container whose processes are gone. May be called again.
     async fn clean(&self, task: Arc<Contained>) -> anyhow::Result<()>;

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
-use borglet_init::{Container, Exit, Launch, Process, Run};
+use borglet_init::{Container, Exit, Launch, Process, Run, UserNamespaces};
 use cell::borglet::WantedTask;
 use cell::container::FILES_DEFAULT;
 use cell::{Band, Priority};
@@ -20,7 +20,7 @@ use tokio::task::spawn_blocking;
 
 use super::command::{filled, paths};
 use super::spare::{FirstProcess, NotLaunched};
-use super::{Contained, Containers, Found, Keep, Spare, StartError, oci};
+use super::{Contained, Containers, Found, Keep, Spare, StartError, has_own_files, oci};
 use crate::cgroup::Limits;
 use crate::files;
 use crate::hidden::Hidden;
@@ -43,6 +43,8 @@ pub(crate) struct Settings {
     pub hidden: Option<Hidden>,
     /// Users that tasks run as.
     pub uids: Option<RangeInclusive<u32>>,
+    /// Whether the machine's own programs may start containers.
+    pub user_namespaces: UserNamespaces,
 }
 
 /// Runs both kinds: OCI bundles for tasks that name one, else the machine's own programs.
@@ -84,6 +86,7 @@ impl Shim {
                 };
                 let mut process = Process {
                     script: None,
+                    user_namespaces: self.settings.user_namespaces,
                     paths: paths(wanted, value_of),
                     ids: task.record.given.ids,
                     groups: task
@@ -230,6 +233,10 @@ impl Containers for Shim {
         // The program is the first child. Later children are orphans that the program left behind.
         let children = std::fs::read_to_string(format!("/proc/{first}/task/{first}/children"))?;
         Ok(children.split_whitespace().next().and_then(|pid| pid.parse().ok()))
+    }
+
+    fn user_namespaces(&self, task: &WantedTask) -> UserNamespaces {
+        if has_own_files(task) { UserNamespaces::Refused } else { self.settings.user_namespaces }
     }
 
     async fn clean(&self, task: Arc<Contained>) -> anyhow::Result<()> {

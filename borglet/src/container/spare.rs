@@ -14,7 +14,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
-use borglet_init::{Go, Launch, Told};
+use borglet_init::{Go, Launch, Told, UserNamespaces};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 
@@ -135,12 +135,13 @@ impl Spare {
         hierarchy: &Hierarchy,
         name: String,
         has_user: bool,
+        user_namespaces: UserNamespaces,
     ) -> anyhow::Result<Self> {
         let group = hierarchy.group(&name);
         group.create().context("cgroup")?;
         let waits = || -> anyhow::Result<FirstProcess> {
             let mut first = FirstProcess::start(init, "wait").map_err(anyhow::Error::msg)?;
-            let spare = borglet_init::Spare { cgroups: group.folders(), has_user };
+            let spare = borglet_init::Spare { cgroups: group.folders(), has_user, user_namespaces };
             first.say(&spare).map_err(anyhow::Error::msg)?;
             match first.hear().map_err(anyhow::Error::msg)? {
                 Told::Waiting => Ok(first),
@@ -163,6 +164,7 @@ impl Spare {
 pub(crate) struct Spares {
     count: usize,
     has_users: bool,
+    user_namespaces: UserNamespaces,
     kept: Mutex<Kept>,
     /// An open `/proc/self/mounts`, which also signals that mounts have changed (proc(5)).
     mounts: File,
@@ -189,6 +191,7 @@ impl Spares {
     pub(crate) fn new(
         count: usize,
         has_users: bool,
+        user_namespaces: UserNamespaces,
         hierarchy: &Hierarchy,
     ) -> std::io::Result<Self> {
         let names = hierarchy.names()?;
@@ -197,7 +200,14 @@ impl Spares {
         let next = numbers.max().map_or(0, |last: u64| last + 1);
         let kept = Mutex::new(Kept { next, spares: VecDeque::new(), stale: Vec::new() });
         let mounts = File::open("/proc/self/mounts")?;
-        Ok(Self { count, has_users, kept, mounts, taken: tokio::sync::Notify::new() })
+        Ok(Self {
+            count,
+            has_users,
+            user_namespaces,
+            kept,
+            mounts,
+            taken: tokio::sync::Notify::new(),
+        })
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
@@ -254,7 +264,7 @@ impl Spares {
         }
         problem?;
         let Some(name) = name else { return Ok(false) };
-        let spare = Spare::make(init, hierarchy, name, self.has_users)?;
+        let spare = Spare::make(init, hierarchy, name, self.has_users, self.user_namespaces)?;
         let mut kept = self.kept();
         kept.spares.push_back(spare);
         Ok(kept.spares.len() < self.count)

@@ -41,5 +41,6 @@ mod slurm_released;
 mod slurm_steps;
 mod soak;
 mod tasks;
+mod user_namespaces;
 mod users;
 mod web;

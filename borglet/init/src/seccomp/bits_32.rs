@@ -4,6 +4,8 @@
 //! Sources: the kernel's `arch/x86/entry/syscalls/syscall_32.tbl` and `arch/arm/tools/syscall.tbl`,
 //! and `linux/audit.h`.
 
+use borglet_init::UserNamespaces;
+
 use super::program::Calls;
 
 /// `AUDIT_ARCH_I386`, and the refused calls.
@@ -121,5 +123,5 @@ const EVERYWHERE: [(&str, i64); 13] = [
 pub(super) fn calls() -> Option<Calls> {
     let (arch, refused) = HERE?;
     let refused = refused.iter().chain(&EVERYWHERE).map(|&(_, number)| number).collect();
-    Some(Calls { arch, refused, clone: 120, clone3: 435 })
+    Some(Calls { arch, refused, user_namespaces: UserNamespaces::Refused, clone: 120, clone3: 435 })
 }

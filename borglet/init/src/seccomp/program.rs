@@ -4,6 +4,7 @@
 //! call that it cannot decide beforehand, and looks at all calls when a filter is applied. That is
 //! part of the start of each task.
 
+use borglet_init::UserNamespaces;
 use seccompiler::{BpfProgram, sock_filter};
 
 use crate::run::{At, Step};
@@ -13,6 +14,8 @@ pub(super) struct Calls {
     /// Number of the architecture, `AUDIT_ARCH_…`.
     pub arch: u32,
     pub refused: Vec<i64>,
+    /// Whether `clone` may create a user namespace.
+    pub user_namespaces: UserNamespaces,
     pub clone: i64,
     pub clone3: i64,
 }
@@ -51,14 +54,17 @@ pub(super) fn program(all: &[Calls]) -> Step<BpfProgram> {
 /// Returns the part for the calls of one architecture, which always ends with an answer.
 fn section(calls: &Calls) -> Step<BpfProgram> {
     let number = |call: i64| u32::try_from(call).at("number of a system call");
-    let user = libc::CLONE_NEWUSER.cast_unsigned();
+    let refused_flags = match calls.user_namespaces {
+        UserNamespaces::Refused => libc::CLONE_NEWUSER.cast_unsigned(),
+        UserNamespaces::Allowed => 0,
+    };
     let mut section = vec![
         step(LOAD, NUMBER)?,
-        // Allow clone for processes and threads, but not for new user namespaces: inside one a task
+        // Allow clone for processes and threads, but by default not for new user namespaces: inside one a task
         // would be root.
         jump(EQUALS, number(calls.clone)?, 0, 4)?,
         step(LOAD, FIRST_ARGUMENT)?,
-        jump(HAS_BITS, user, 1, 0)?,
+        jump(HAS_BITS, refused_flags, 1, 0)?,
         step(ANSWER, ALLOW)?,
         step(ANSWER, REFUSE)?,
         // Pretend that clone3 does not exist, so that programs use clone instead. A filter cannot
