@@ -133,4 +133,4 @@ run:
   command: [/home/ann/points.sh]
   restart: never
   working_directory: /home/ann
-  script: { runs_on: first, process_count: 1, array_size: 3, output: "point-%a.out", error_output: "point-%a.err" }
+  script: { runs_on: first, process_count: 1, array_size: 3, output: "point-%a.out", error_output: "point-%a.err", exclusive: true }

@@ -57,11 +57,13 @@ pub(crate) enum Command {
     ///
     /// Example: borgcfg status --phase pending
     Status(status::StatusArgs),
-    /// Start a rolling update, or roll back the last one
+    /// Start a rolling update, roll back the last one, or change a time limit
     ///
     /// Example: borgcfg status hello --spec > hello.yaml; edit it; borgcfg update hello.yaml
     ///
     /// Example: borgcfg update --undo hello
+    ///
+    /// Example: borgcfg update --job train --time-limit 4d
     Update(change::UpdateArgs),
     /// Submit or update jobs so that they match job files
     ///

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cell::live::view::{Filter, QuotaStatus};
 use cell::live::{Done, ExtendedSettings, Op, Rejected};
 use cell::spec::JobSpec;
-use cell::{Band, Priority};
+use cell::{Band, MilliCpu, Priority};
 use client::{Client, Error, Session};
 use serde::Serialize;
 
@@ -93,6 +93,22 @@ pub(crate) async fn priority(
     named.retain(|name, _| name.starts_with("priority_max"));
     let most = ExtendedSettings::default().with(&named).unwrap_or_default().priority_max_of(user);
     Ok(most.min(Priority::FREE_MAX.get() + u16::from(is_paid)))
+}
+
+/// Returns the CPU that a user's jobs of this priority may ask for together; `None` if they need no quota.
+pub(crate) async fn cpu_quota(
+    priority: u16,
+    user: &str,
+    client: &mut Client,
+) -> Result<Option<MilliCpu>, Failure> {
+    let band = Priority::new(priority).map_or(Band::Free, Priority::band);
+    if band == Band::Free || !client.cell().await?.settings.needs_quota {
+        return Ok(None);
+    }
+    let filter = Filter { user: Some(user.to_owned()), ..Filter::default() };
+    let (quotas, _) = client.list::<QuotaStatus>(&filter, usize::MAX).await?;
+    let granted = quotas.iter().find(|quota| quota.band == band).and_then(|quota| quota.granted);
+    Ok(Some(MilliCpu(granted.map_or(0, |amounts| amounts.cpu_milli))))
 }
 
 /// Makes the failure for a job with a wrong field. Its user has not written `container.env`, and needs to know what that is.

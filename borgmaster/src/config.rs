@@ -161,6 +161,8 @@ pub(crate) struct Config {
     pub ticket: Option<Ticket>,
     /// Settings that a new cell begins with.
     pub settings: Settings,
+    /// Whether the file states `silent_after_ms`, which then also governs batch tasks.
+    pub states_silence: bool,
     /// Number of schedulers that plan at the same time.
     pub scheduler_count: u32,
     /// Callers that are answered.
@@ -275,6 +277,7 @@ impl Config {
                     join,
                     ticket: None,
                     settings,
+                    states_silence: false,
                     scheduler_count: 1,
                     security,
                     web: None,
@@ -342,7 +345,8 @@ impl Config {
         let FileCell { name, admins } = file.cell;
         let mut settings = Settings { cell_name: name, admins, ..file.settings };
         let stated = text.parse::<toml::Table>()?;
-        if stated.get("settings").and_then(|it| it.get("dead_job_keep_ms")).is_none() {
+        let states = |name: &str| stated.get("settings").is_some_and(|all| all.get(name).is_some());
+        if !states("dead_job_keep_ms") {
             settings.dead_job_keep_ms = ENDED_JOBS_KEEP_MS;
         }
         check_settings(&settings)?;
@@ -355,6 +359,7 @@ impl Config {
             join: None,
             ticket: None,
             settings,
+            states_silence: states("silent_after_ms"),
             scheduler_count: 1,
             security: None,
             web: None,
@@ -456,6 +461,10 @@ mod tests {
         let kept = |text: &str| Config::from_file(text, 1, None).unwrap().settings.dead_job_keep_ms;
         assert_eq!([config.settings.dead_job_keep_ms, kept(CELL)], [ENDED_JOBS_KEEP_MS; 2]);
         assert_eq!(kept(&format!("{CELL}\ndead_job_keep_ms = 3600000")), 3_600_000);
+        let states_silence = |text: &str| Config::from_file(text, 1, None).unwrap().states_silence;
+        assert!(
+            states_silence(&format!("{CELL}\nsilent_after_ms = 10000")) && !states_silence(CELL)
+        );
     }
 
     const CELL: &str = r#"

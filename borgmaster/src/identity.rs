@@ -22,6 +22,10 @@ pub(crate) const MEMBERSHIP: &str = "membership.json";
 /// Name of the file with the members that the replica last knew, until it has its log again.
 pub(crate) const ROSTER: &str = "roster.json";
 
+/// Name of an empty file which shows that release 0.6 or a later one has founded the cell. The log cannot tell such a cell
+/// from one of release 0.1 until it adopts newer rules.
+pub(crate) const FOUNDER: &str = "founder";
+
 /// A replica of a cell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -82,7 +82,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Endpoint;
 
 use crate::config::{Args, Command, Config, Place, is_unspecified};
-use crate::identity::{Identity, KEY, MEMBERSHIP, ROSTER};
+use crate::identity::{FOUNDER, Identity, KEY, MEMBERSHIP, ROSTER};
 use crate::links::Links;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
@@ -155,6 +155,7 @@ fn run(config: Config) -> anyhow::Result<Ending> {
         join,
         ticket,
         settings,
+        states_silence,
         scheduler_count,
         security,
         web,
@@ -181,6 +182,8 @@ fn run(config: Config) -> anyhow::Result<Ending> {
     let mut loaded = engine.load()?;
     let kept = Identity::read(&folder)?;
     if loaded.is_empty() && join.is_none() && kept.is_none() {
+        let note = folder.join(FOUNDER);
+        fs::write(&note, "").with_context(|| format!("cannot write {}", note.display()))?;
         engine.write(&first_write(&texts(&replicas)))?;
         engine.sync()?;
         loaded = engine.load()?;
@@ -195,7 +198,14 @@ fn run(config: Config) -> anyhow::Result<Ending> {
     let key = Key::open(&key_file).with_context(|| key_file.display().to_string())?;
     let seed = RandomState::new().hash_one(id);
     let time_zones = borgmaster_core::TimeZones { newer: time_zones::newer };
-    let core = borgmaster_core::Config { seed, scheduler_count, time_zones, ..Default::default() };
+    let is_founder = !states_silence && folder.join(FOUNDER).exists();
+    let core = borgmaster_core::Config {
+        seed,
+        scheduler_count,
+        time_zones,
+        is_founder,
+        ..Default::default()
+    };
     let replica = Replica::new(node::Config::new(id, seed), core, loaded)
         .with_context(|| format!("{}", data.display()))?;
     if let Some(address) = replica.addresses().get(&id).map(|text| Place::from_text(text).peer)

@@ -7,11 +7,15 @@ pub use crate::kube::recording::{
     BudgetRule, PodCount, RecordedBudget, RecordedNode, RecordedSpec, Recording,
 };
 pub use crate::live::closure::{Closure, ClosureChange, ClosureReason};
+pub use crate::live::cordon::CordonStatus;
+pub use crate::live::gpu_only::{GPU_ONLY_ATTRIBUTE, NAME_ATTRIBUTE};
 pub use crate::live::past::{LastRun, Start};
 pub use crate::live::script::{NODES_VARIABLE, ScriptRun, StepEndpoint, TIME_LIMIT_VARIABLE};
 pub use crate::live::view::cause::Cause;
 pub use crate::live::view::describe::ExtendedEvent;
-pub use crate::live::view::extended::{ExtendedAnswer, ExtendedTaskStatus, LastRunStatus};
+pub use crate::live::view::extended::{
+    ExtendedAnswer, ExtendedJobStatus, ExtendedTaskStatus, LastRunStatus,
+};
 pub use crate::live::view::script::{
     ARRAY_IDS_VARIABLE, ArrayIds, NO_ARRAY_ID, OutputFiles, RunNames, fill_file_pattern,
 };

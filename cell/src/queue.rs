@@ -215,6 +215,17 @@ impl PastUsage {
         Self { as_of_ms, sums: [0, 1, 2].map(|at| a[at].saturating_add(b[at])) }
     }
 
+    /// Returns the usage without a part of it, as of the later of the two.
+    pub(crate) fn minus(self, part: Self, half_life_ms: u64) -> Self {
+        let as_of_ms = self.as_of_ms.max(part.as_of_ms);
+        let [whole, part] =
+            [self, part].map(|usage| usage.until(as_of_ms, [0; 3], half_life_ms).sums);
+        Self {
+            as_of_ms,
+            sums: [0, 1, 2].map(|resource| whole[resource].saturating_sub(part[resource])),
+        }
+    }
+
     /// Returns the usage in milli-cores, bytes and milli-GPU, times milliseconds.
     #[must_use]
     pub fn amounts(&self) -> [f64; 3] {

@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use cell::live::view::{Filter, MachineStatus};
-use cell::live::{Done, Op, Rejected, ReleaseStep};
+use cell::live::{Done, ExtendedOp, Op, Rejected, ReleaseStep};
 use cell::spec::is_label;
 use clap::Args;
 use client::{Client, Session, wrong_answer};
@@ -20,7 +21,7 @@ use super::wait::{WaitArgs, wait, wait_for_end};
 use crate::failure::Failure;
 use crate::jsonnet::{Libraries, is_program, read_jobs};
 use crate::nearest;
-use crate::options::Options;
+use crate::options::{Options, duration};
 use crate::output::{note, say};
 use crate::sbatch::is_script;
 use crate::{show, submitter};
@@ -46,7 +47,7 @@ pub(crate) struct SubmitArgs {
 #[derive(Args, Debug)]
 pub(crate) struct UpdateArgs {
     /// Updated job file (YAML, JSON or Jsonnet), or `-` for standard input
-    #[arg(value_name = "JOB.yaml", required_unless_present = "undo")]
+    #[arg(value_name = "JOB.yaml", required_unless_present_any = ["undo", "job"])]
     file: Option<PathBuf>,
     #[command(flatten)]
     libraries: Libraries,
@@ -58,6 +59,14 @@ pub(crate) struct UpdateArgs {
     /// The job keeps its current number of tasks.
     #[arg(long, value_name = "VERSION", requires = "undo", conflicts_with = "file")]
     to: Option<u32>,
+    /// Job whose time limit to change, instead of a file
+    #[arg(long, value_name = "JOB", requires = "time_limit", conflicts_with_all = ["file", "undo"])]
+    pub(super) job: Option<String>,
+    /// New time limit of that job, such as 4d, counted from each task's start
+    ///
+    /// No task restarts. Under a queue discipline, only an administrator can give running tasks more time.
+    #[arg(long, value_name = "DURATION", requires = "job", conflicts_with_all = ["file", "undo"], value_parser = duration)]
+    time_limit: Option<Duration>,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -293,6 +302,15 @@ pub(crate) async fn update(
     options: &Options,
     client: &mut Client,
 ) -> Result<(), Failure> {
+    if let (Some(job), Some(limit)) = (&args.job, args.time_limit) {
+        super::require_rules(6, "change a time limit by itself", client).await?;
+        let seconds = limit.as_millis().div_ceil(1000).try_into().unwrap_or(u32::MAX);
+        let op = ExtendedOp::SetTimeLimit { job: job.clone(), seconds }.into();
+        let text =
+            |_, _| format!("its time limit is now {}", show::run_time(u64::from(seconds) * 1000));
+        let wish = Wish { name: job.clone(), op, place: None, text };
+        return change(vec![wish], "updated", &args.wait, options, client).await;
+    }
     let text = |_, version| format!("updated to version {version}");
     let wishes = match (&args.undo, &args.file) {
         (Some(job), _) => {

@@ -1,11 +1,11 @@
-//! `machines`: lists machines and what is free on them; adds, drains, reopens and removes them.
+//! `machines`: lists machines and what is free on them; adds, cordons, drains, reopens and removes them.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cell::internal::Closure;
+use cell::internal::{Closure, CordonStatus};
 use cell::live::view::{Filter, MachineStatus};
-use cell::live::{Member, Op};
+use cell::live::{ExtendedOp, Member, Op};
 use clap::{Args, Subcommand};
 use client::{Client, ExtendedList, Session};
 use jobfile::read_machines;
@@ -61,18 +61,31 @@ enum Change {
         #[command(flatten)]
         args: InviteArgs,
     },
+    /// Take machines out of service and let their tasks finish
+    ///
+    /// A cordoned machine gets no new tasks. `borgcfg machines` shows when it will be empty.
+    ///
+    /// Example: borgcfg machines cordon m-3 m-4
+    Cordon {
+        /// Machines to cordon
+        #[arg(value_name = "NAME", required = true)]
+        names: Vec<String>,
+    },
     /// Take machines out of service and move their tasks away
     ///
-    /// The moves respect each job's disruption budget.
+    /// The moves respect each job's disruption budget. A batch task that is moved starts again from the beginning.
     ///
     /// Example: borgcfg machines drain m-3 m-4 --wait
     Drain {
         /// Machines to drain
         #[arg(value_name = "NAME", required = true)]
         names: Vec<String>,
+        /// Let batch tasks finish for this long, such as 12h, and move only the other tasks at once
+        #[arg(long, value_name = "DURATION", value_parser = duration)]
+        deadline: Option<Duration>,
         /// Wait until the machines are empty
         ///
-        /// The timeout is DURATION, or 5m if you give no value.
+        /// The timeout is DURATION, or 5m if you give no value. It begins at the deadline, if there is one.
         #[arg(
             long = "wait",
             value_name = "DURATION",
@@ -85,7 +98,7 @@ enum Change {
     },
     /// Put machines back into service
     ///
-    /// This ends a drain, and opens a machine that was closed because tasks failed to start there.
+    /// This ends a cordon or a drain, and opens a machine that was closed because tasks failed to start there.
     ///
     /// Example: borgcfg machines open m-3
     Open {
@@ -107,7 +120,31 @@ enum Change {
 #[derive(Debug, Serialize)]
 struct Changed {
     name: String,
-    change: &'static str,
+    change: Action,
+}
+
+/// What a command does to a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(into = "&'static str")]
+enum Action {
+    Add,
+    Cordon,
+    Drain,
+    DrainWithDeadline,
+    Open,
+    Remove,
+}
+
+impl From<Action> for &'static str {
+    fn from(action: Action) -> Self {
+        match action {
+            Action::Add => "added",
+            Action::Cordon => "cordoned",
+            Action::Drain | Action::DrainWithDeadline => "drained",
+            Action::Open => "open",
+            Action::Remove => "removed",
+        }
+    }
 }
 
 /// Answer in JSON: the list of machines.
@@ -124,6 +161,8 @@ struct MachineReport {
     status: MachineStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     closure: Option<Closure>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cordon: Option<CordonStatus>,
 }
 
 pub(crate) async fn run(
@@ -133,13 +172,14 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     let MachinesArgs { change, limit } = args;
     let mut wait = None;
-    let (names, word, op): (_, _, fn(String) -> Op) = match change {
+    let (names, action, op): (_, _, &dyn Fn(String) -> Op) = match change {
         None => {
             let limit = limit.unwrap_or(if options.json { usize::MAX } else { COUNT_SHOWN });
             let ExtendedList { items, mut extended, has_more } =
                 client.list_extended(&Filter::default(), limit).await?;
             let report = |status: MachineStatus| MachineReport {
                 closure: extended.closures.remove(&status.name),
+                cordon: extended.cordons.remove(&status.name),
                 status,
             };
             let machines = items.into_iter().map(report).collect();
@@ -150,21 +190,29 @@ pub(crate) async fn run(
             let member = Member::Machine(name.unwrap_or_default());
             return invite(member, uses, &args, options, client).await;
         }
-        Some(Change::Drain { names, most }) => {
+        Some(Change::Cordon { names }) => (names, Action::Cordon, &|machine| cordon(machine, None)),
+        Some(Change::Drain { names, deadline: None, most }) => {
             wait = most;
-            (names, "drained", |machine| Op::Drain { machine })
+            (names, Action::Drain, &|machine| Op::Drain { machine })
         }
-        Some(Change::Open { names }) => (names, "open", |machine| Op::Repair { machine }),
+        Some(Change::Drain { names, deadline: Some(deadline), most }) => {
+            wait = most.map(|most| most.saturating_add(deadline));
+            (names, Action::DrainWithDeadline, &move |machine| cordon(machine, Some(deadline)))
+        }
+        Some(Change::Open { names }) => (names, Action::Open, &|machine| Op::Repair { machine }),
         Some(Change::Remove { names }) => {
-            (names, "removed", |machine| Op::RemoveMachine { machine })
+            (names, Action::Remove, &|machine| Op::RemoveMachine { machine })
         }
     };
+    if matches!(action, Action::Cordon | Action::DrainWithDeadline) {
+        super::require_rules(6, "let tasks finish", client).await?;
+    }
     let mut session = Session::open(&mut *client, options.user()?).await?;
     let mut done = Vec::new();
     let mut failed: Result<(), Failure> = Ok(());
     for name in names {
         match session.change(op(name.clone())).await {
-            Ok(_) => done.push(Changed { name, change: word }),
+            Ok(_) => done.push(Changed { name, change: action }),
             Err(failure) => {
                 failed = Err(failure.into());
                 break;
@@ -173,13 +221,19 @@ pub(crate) async fn run(
     }
     tell(&done, options)?;
     failed?;
-    if word == "open" {
+    if action == Action::Open {
         note_closures(client, &done).await;
     }
     match wait {
         Some(most) => wait_until_empty(client, done, most).await,
         None => Ok(()),
     }
+}
+
+fn cordon(machine: String, deadline: Option<Duration>) -> Op {
+    let deadline_in_ms =
+        deadline.map(|deadline| deadline.as_millis().try_into().unwrap_or(u64::MAX));
+    ExtendedOp::Cordon { machine, deadline_in_ms }.into()
 }
 
 /// Names the opened machines that stay closed for a reason which only their borglets can lift.
@@ -244,7 +298,7 @@ async fn add(
         )));
     }
     let done =
-        machines.iter().map(|machine| Changed { name: machine.name.clone(), change: "added" });
+        machines.iter().map(|machine| Changed { name: machine.name.clone(), change: Action::Add });
     let done: Vec<Changed> = done.collect();
     let machines = machines.into_iter().map(|machine| (machine, address.to_owned())).collect();
     Session::open(client, user).await?.change(Op::AddMachines { machines }).await?;
@@ -256,11 +310,20 @@ fn tell(done: &Vec<Changed>, options: &Options) -> Result<(), Failure> {
         return Ok(());
     }
     answer(options.json, done, |done| {
-        let lines = done.iter().map(|Changed { name, change }| match *change {
-            "drained" => format!(
-                "{name}: drained; its tasks move away, `borgcfg machines` shows how many are left"
-            ),
-            change => format!("{name}: {change}"),
+        let lines = done.iter().map(|&Changed { ref name, change }| {
+            let outlook = match change {
+                Action::Drain => {
+                    "; its tasks move away, `borgcfg machines` shows how many are left"
+                }
+                Action::DrainWithDeadline => {
+                    "; its batch tasks may finish until the deadline, and its other tasks move away"
+                }
+                Action::Cordon => {
+                    "; its tasks may finish, and `borgcfg machines` shows when it will be empty"
+                }
+                Action::Add | Action::Open | Action::Remove => "",
+            };
+            format!("{name}: {}{outlook}", <&str>::from(change))
         });
         lines.collect::<Vec<String>>().join("\n")
     })
@@ -281,11 +344,11 @@ fn machines_text(list: &Machines) -> String {
         Column::Words("address"),
     ];
     let now = show::now();
-    let rows = machines.iter().map(|MachineReport { status: machine, closure }| {
+    let rows = machines.iter().map(|MachineReport { status: machine, closure, cordon }| {
         let [limits, reservations] = [&machine.free_by_limits, &machine.free_by_reservations];
         vec![
             machine.name.clone(),
-            show::machine_state(machine, closure.as_ref(), now),
+            show::machine_state(machine, closure.as_ref(), cordon.as_ref(), now),
             show::grouped(machine.task_count),
             show::room(&machine.capacity),
             show::room(&show::least(limits, reservations)),

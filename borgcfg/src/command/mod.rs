@@ -47,6 +47,16 @@ use crate::failure::Failure;
 use crate::job_numbers::{self, ArrayTask};
 use crate::options::Options;
 
+/// Refuses a command that the cell's rules do not have yet. An older master would only say that a permission is missing.
+async fn require_rules(rules: u32, purpose: &str, client: &mut Client) -> Result<(), Failure> {
+    if client.extended().await?.is_some_and(|status| status.rules >= rules) {
+        return Ok(());
+    }
+    Err(Failure::Failed(format!(
+        "the cell cannot {purpose} until all replicas of its master run release 0.{rules} or later"
+    )))
+}
+
 /// Replaces job numbers in a command's arguments by the jobs' names.
 #[expect(clippy::wildcard_enum_match_arm, reason = "most commands name no job")]
 async fn resolve_job_numbers(command: &mut Command, client: &mut Client) -> Result<(), Failure> {
@@ -67,7 +77,7 @@ async fn resolve_job_numbers(command: &mut Command, client: &mut Client) -> Resu
         Command::Fits(args) if !std::path::Path::new(&args.job).is_file() => {
             (vec![&mut args.job], WholeArray)
         }
-        Command::Update(args) => (args.undo.iter_mut().collect(), Refused),
+        Command::Update(args) => (args.undo.iter_mut().chain(&mut args.job).collect(), Refused),
         Command::Scale(args) => (vec![&mut args.job], Refused),
         Command::Promote(args) => (vec![&mut args.job], Refused),
         _ => return Ok(()),

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use cell::internal::ScriptOn;
-use cell::live::JobEnd;
 use cell::live::view::{Filter, JobStatus, MachineStatus, PhaseKind, TaskStatus};
+use cell::live::{Health, JobEnd};
 use cell::spec::JobSpec;
+use cell::{Bytes, MilliCpu};
 use clap::{Args, ValueEnum};
-use client::Client;
+use client::{Client, ExtendedList};
 
 use super::wait::{AGAIN, blocked};
 use crate::failure::Failure;
 use crate::output::note;
-use crate::sbatch::{Script, Submission};
+use crate::sbatch::{Host, Script, Submission};
 use crate::{job_numbers, submitter};
 
 /// Longest pause between two looks at a job whose end is awaited.
@@ -96,14 +97,16 @@ pub(super) async fn prepare(
             *name = predecessor(file, name, &jobs, client).await?;
         }
     }
-    let mut machines = Vec::new();
+    let priority = submitter::priority(args.priority, user, client).await?;
+    let rules = wait_for_rules(client).await?;
+    let (mut machines, mut cpu_quota) = (Vec::new(), None);
     if script.selects_machines() {
-        let list = client.list_extended::<MachineStatus>(&Filter::default(), usize::MAX).await?;
-        machines.extend(list.extended.labels.into_values());
+        machines = hosts(client).await?;
+        cpu_quota = submitter::cpu_quota(priority, user, client).await?;
     }
     let submission = Submission {
         user: user.to_owned(),
-        priority: submitter::priority(args.priority, user, client).await?,
+        priority,
         directory: submitter::directory()?,
         environment: submitter::environment(),
         arguments: args.arguments.clone(),
@@ -114,17 +117,40 @@ pub(super) async fn prepare(
             Nodes::Each => ScriptOn::Each,
         }),
         machines,
+        cpu_quota,
+        can_mark_exclusive: rules >= 6,
     };
     let spec = script.job(submission, &before).map_err(Failure::BadInput)?;
     script.notes.iter().for_each(|it| note(it));
     let spec = submitter::checked(file, &spec)?;
-    wait_for_rules(client).await?;
     Ok(Prepared { spec, is_parsable, waits_for_end })
 }
 
-async fn wait_for_rules(client: &mut Client) -> Result<(), Failure> {
+async fn hosts(client: &mut Client) -> Result<Vec<Host>, Failure> {
+    let ExtendedList { items, mut extended, .. } =
+        client.list_extended::<MachineStatus>(&Filter::default(), usize::MAX).await?;
+    let host = |machine: MachineStatus| {
+        let overhead = extended.overheads.remove(&machine.name).unwrap_or_default();
+        Host {
+            labels: extended.labels.remove(&machine.name).unwrap_or_default(),
+            cpu: MilliCpu(machine.capacity.cpu_milli.saturating_sub(overhead.cpu_milli)),
+            ram: Bytes(machine.capacity.ram_bytes.saturating_sub(overhead.ram_bytes)),
+            gpu_count: u32::try_from(machine.capacity.gpu_milli / 1000).unwrap_or(u32::MAX),
+            is_open: machine.health == Health::Up && !machine.is_drained,
+            name: machine.name,
+        }
+    };
+    Ok(items.into_iter().map(host).collect())
+}
+
+/// Waits until the cell has the rules for batch scripts, and returns the version of its rules.
+async fn wait_for_rules(client: &mut Client) -> Result<u32, Failure> {
     let began = tokio::time::Instant::now();
-    while client.extended().await?.is_none_or(|status| status.rules < SCRIPT_RULES) {
+    loop {
+        if let Some(status) = client.extended().await?.filter(|status| status.rules >= SCRIPT_RULES)
+        {
+            return Ok(status.rules);
+        }
         if began.elapsed() > ADOPTION_MAX {
             return Err(Failure::Failed(
                 "some replicas of the master run a version before 0.5: until they are upgraded, submit scripts with the \
@@ -134,7 +160,6 @@ async fn wait_for_rules(client: &mut Client) -> Result<(), Failure> {
         }
         tokio::time::sleep(AGAIN).await;
     }
-    Ok(())
 }
 
 /// Returns the name of a job in `--dependency`. As in Slurm, a job's number comes first there.

@@ -1,6 +1,8 @@
 //! `settings`: shows the settings of a cell, and changes them.
 
-use cell::live::{ExtendedOp, ExtendedSettings, NamedSettings, Op, Rejected, Settings};
+use cell::live::{
+    ExtendedOp, ExtendedSettings, ExtendedStatus, NamedSettings, Op, Rejected, Settings,
+};
 use cell::queue::QueueSettings;
 use clap::Args;
 use client::{Client, Error, Session};
@@ -18,7 +20,8 @@ Settings:
   admins                       users with all permissions
   needs_quota                  whether jobs above the free band need quota
   poll_interval_ms             interval between a machine's status reports
-  silent_after_ms              time without a report after which a machine counts as down
+  silent_after_ms              time without a report after which a machine counts as down, and its services move
+  batch_silent_after_ms        time without a report after which a machine's batch tasks start elsewhere
   lost_evictions_per_second    maximum number of tasks rescheduled from lost machines per second
   mass_loss_permille           no tasks are rescheduled while more than this share of machines is down
   back_off_first_ms            restart delay after a task's first failure; doubles with each further failure
@@ -63,8 +66,9 @@ pub(crate) async fn run(
     client: &mut Client,
 ) -> Result<(), Failure> {
     let mut settings = client.cell().await?.settings;
-    let mut extended = client.extended().await?.map(|it| it.settings).unwrap_or_default();
-    let (of_extended, others) = split_extended(&extended, &args.changes)?;
+    let status = client.extended().await?.unwrap_or_default();
+    let (of_extended, others) = split_extended(&status, &args.changes)?;
+    let mut extended = status.settings;
     let (of_queue, of_cell): (Vec<String>, Vec<String>) =
         others.into_iter().partition(|change| change.starts_with("queue"));
     let mut queue = match super::queue::ask(client, false).await {
@@ -75,7 +79,6 @@ pub(crate) async fn run(
     };
     settings = changed(&settings, &of_cell)?;
     of_queue.iter().try_for_each(|change| change_queue(&mut queue, change))?;
-    extended.extend(of_extended.clone());
     let ops = [
         (!of_extended.is_empty()).then(|| ExtendedOp::Set(of_extended).into()),
         (!of_queue.is_empty()).then(|| Op::ConfigureQueue(queue.clone())),
@@ -88,6 +91,10 @@ pub(crate) async fn run(
             return Err(Failure::BadInput(it.to_string()));
         }
         done?;
+    }
+    if !args.changes.is_empty() {
+        // The value in effect for batch tasks may follow from `silent_after_ms`.
+        extended = client.extended().await?.map(|status| status.settings).unwrap_or_default();
     }
     let queue = (queue != QueueSettings::default()).then(|| Queue {
         queue: queue.discipline.unwrap_or_default(),
@@ -124,9 +131,10 @@ struct Queue {
 /// Returns the extended settings that get another value than they have, and the changes of all other settings. The master
 /// checks the values, because it may know more settings than this program.
 fn split_extended(
-    present: &NamedSettings,
+    status: &ExtendedStatus,
     changes: &[String],
 ) -> Result<(NamedSettings, Vec<String>), Failure> {
+    let present = &status.settings;
     let (mut changed, mut others) = (NamedSettings::new(), Vec::new());
     for change in changes {
         let (name, text) = change.split_once('=').unwrap_or_default();
@@ -140,7 +148,9 @@ fn split_extended(
             others.push(change.clone());
         }
     }
-    changed.retain(|name, value| present.get(name) != Some(value));
+    // Stating the batch silence has an effect even with its present value: it no longer follows `silent_after_ms`.
+    let is_pinned = |name: &str| name == "batch_silent_after_ms" && status.rules >= 6;
+    changed.retain(|name, value| present.get(name) != Some(value) || is_pinned(name));
     Ok((changed, others))
 }
 
@@ -280,7 +290,8 @@ mod tests {
 
     #[test]
     fn only_extended_settings_that_change_are_sent_and_the_master_says_which_there_are() {
-        let present =
+        let mut present = ExtendedStatus::default();
+        present.settings =
             NamedSettings::from([("newer".to_owned(), 1.into()), ("same".to_owned(), 2.into())]);
         let changes = ["newer=5", "same=2", "policy=e-pvm"].map(str::to_owned);
         let (changed, others) = split_extended(&present, &changes).unwrap();

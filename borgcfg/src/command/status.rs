@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 
 use cell::JobKind;
+use cell::internal::ExtendedJobStatus;
 use cell::live::view::{
     CellStatus, Filter, JobStatus, MachineStatus, PhaseKind, PlanningStatus, TaskStatus,
 };
 use cell::live::{Rejected, Timestamp};
 use clap::Args;
-use client::Client;
+use client::{Client, ExtendedList};
 use proto::operate::ReplicaRole;
 use proto::status::Consistency;
 use serde::Serialize;
@@ -57,12 +58,20 @@ fn phase(text: &str) -> Result<PhaseKind, String> {
 #[derive(Debug, Serialize)]
 struct CellReport {
     cell: CellStatus,
-    jobs: Vec<JobStatus>,
+    jobs: Vec<ListedJob>,
     /// Whether the cell has more jobs than the limit.
     has_more: bool,
     /// Left out until migration has moved a task.
     #[serde(skip_serializing_if = "Option::is_none")]
     migration: Option<cell::live::MigrationCounts>,
+}
+
+#[derive(Debug, Serialize)]
+struct ListedJob {
+    #[serde(flatten)]
+    status: JobStatus,
+    #[serde(flatten)]
+    extended: ExtendedJobStatus,
 }
 
 /// Answer in JSON about a job.
@@ -86,7 +95,13 @@ pub(crate) async fn run(
     match job {
         None => {
             let cell = cell_of_leader(client).await?;
-            let (jobs, has_more) = client.list::<JobStatus>(&filter, limit).await?;
+            let ExtendedList { items, mut extended, has_more } =
+                client.list_extended(&filter, limit).await?;
+            let listed = |status: JobStatus| ListedJob {
+                extended: extended.jobs.remove(&status.name).unwrap_or_default(),
+                status,
+            };
+            let jobs: Vec<ListedJob> = items.into_iter().map(listed).collect();
             check_machine(machine.as_deref().filter(|_| jobs.is_empty()), client).await?;
             let migration = client.extended().await?.map(|it| it.migration);
             let migration = migration.filter(|it| it.move_count > 0);
@@ -133,8 +148,8 @@ async fn cell_of_leader(client: &mut Client) -> Result<CellStatus, Failure> {
     let list = replicas::list(client).await?;
     let leader = list.replicas.into_iter().find(|it| it.role == ReplicaRole::Leader);
     let Some(leader) = leader else { return Ok(cell) };
-    client.follow(leader.client_address);
-    Ok(client.cell().await?)
+    // A caller whom only this machine's replica knows, such as root on its socket, has to stay with that replica.
+    Ok(client.of_replica(leader.client_address).cell().await.unwrap_or(cell))
 }
 
 /// Returns the line below a list that the limit has cut.
@@ -166,8 +181,8 @@ fn cell_text(report: &CellReport) -> String {
         return format!("{text}\nno jobs");
     }
     // Jobs that have not ended come first.
-    let mut order: Vec<&JobStatus> = jobs.iter().collect();
-    order.sort_by_key(|job| Reverse(job.ended.is_none()));
+    let mut order: Vec<&ListedJob> = jobs.iter().collect();
+    order.sort_by_key(|job| Reverse(job.status.ended.is_none()));
     let columns = [
         Column::Words("job"),
         Column::Words("user"),
@@ -179,9 +194,11 @@ fn cell_text(report: &CellReport) -> String {
         Column::Numbers("longest wait"),
         Column::Numbers("ended"),
         Column::Numbers("age"),
+        Column::Numbers("time left"),
+        Column::Numbers("number"),
     ];
     let now = show::now();
-    let rows = order.into_iter().map(|job| {
+    let rows = order.into_iter().map(|ListedJob { status: job, extended }| {
         vec![
             format!("{}{}", job.name, kind(job)),
             job.user.clone(),
@@ -193,6 +210,8 @@ fn cell_text(report: &CellReport) -> String {
             job.waiting_since.map_or_else(String::new, |since| show::since(since, now)),
             show::grouped(show::ended(job)),
             show::since(job.submitted_at, now),
+            show::time_left(extended.time_limit_at, now),
+            job.uid.to_string(),
         ]
     });
     format!("{text}\n{}{}", table(&columns, rows), more(*has_more))

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::{Attributes, Machine};
+use cell::Machine;
 use serde_json::{Value, json};
 
 use super::Script;
+use super::hosts::Host;
 use super::options::Directive;
 use super::shape::GpuType;
 
@@ -28,10 +29,12 @@ struct Selection<'a> {
 }
 
 /// The constraints so far, and the machines that satisfy them.
-struct Selector<'a> {
-    all: &'a [Attributes],
-    selected: Vec<&'a Attributes>,
-    constraints: Vec<Value>,
+pub(super) struct Selector<'a> {
+    pub all: &'a [Host],
+    pub selected: Vec<&'a Host>,
+    pub constraints: Vec<Value>,
+    /// Whether the job asks for a partition or for single machines, and so may use those that are kept for GPUs.
+    pub names_machines: bool,
 }
 
 impl Kind {
@@ -44,8 +47,8 @@ impl Kind {
         name.is_some_and(|name| names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name)))
     }
 
-    fn is_on(&self, machine: &Attributes, names: &[&str]) -> bool {
-        machine.iter().any(|(attribute, value)| self.matches(names, attribute, value))
+    fn is_on(&self, machine: &Host, names: &[&str]) -> bool {
+        machine.labels.iter().any(|(attribute, value)| self.matches(names, attribute, value))
     }
 }
 
@@ -62,7 +65,7 @@ impl Selector<'_> {
         let mut selections: BTreeMap<&String, Selection<'_>> = BTreeMap::new();
         for (attribute, value) in candidates
             .into_iter()
-            .flatten()
+            .flat_map(|machine| &machine.labels)
             .filter(|(attribute, value)| kind.matches(names, attribute, value))
         {
             let selection = selections.entry(attribute).or_default();
@@ -73,8 +76,9 @@ impl Selector<'_> {
         // A constraint tests one attribute, so the one that leaves the most machines has to stand for the others.
         let (attribute, Selection { values, .. }) =
             selections.into_iter().rev().max_by_key(|(_, selection)| selection.machine_count)?;
-        self.selected
-            .retain(|machine| machine.get(attribute).is_some_and(|value| values.contains(value)));
+        self.selected.retain(|machine| {
+            machine.labels.get(attribute).is_some_and(|value| values.contains(value))
+        });
         self.constraints.push(match values.len() {
             _ if attribute.starts_with(kind.prefix) => {
                 json!({ "attribute": attribute, "op": "exists" })
@@ -118,21 +122,27 @@ impl Script {
     /// Returns whether the job depends on the attributes of the cell's machines.
     pub(crate) fn selects_machines(&self) -> bool {
         let selects = |name: &str| {
-            ["partition", "constraint", "gres"].contains(&name) || name.starts_with("gpus")
+            ["partition", "constraint", "gres", "nodelist", "exclude", "exclusive"].contains(&name)
+                || name.starts_with("gpus")
         };
-        self.options.iter().any(|directive| selects(&directive.name))
+        let wants_all_memory = |directive: &Directive| {
+            directive.name == "mem"
+                && directive.value.as_deref().map(super::options::memory) == Some(Ok(0))
+        };
+        self.options.iter().any(|directive| selects(&directive.name) || wants_all_memory(directive))
     }
 
-    /// Takes the options out that select machines, and returns the job's constraints.
-    pub(super) fn take_constraints(
+    /// Takes the options out that select kinds of machines, and returns the job's constraints.
+    pub(super) fn take_constraints<'a>(
         &mut self,
         gpu_types: &[GpuType],
-        machines: &[Attributes],
-    ) -> Vec<Value> {
+        machines: &'a [Host],
+    ) -> Selector<'a> {
         let mut selector = Selector {
             all: machines,
             selected: machines.iter().collect(),
             constraints: Vec::new(),
+            names_machines: false,
         };
         let (partition, constraint) = (self.remove("partition"), self.remove("constraint"));
         let mut note = |place: &str, text: Option<String>| {
@@ -142,6 +152,7 @@ impl Script {
             let list = value.unwrap_or_default();
             let names: Vec<&str> = list.split(',').collect();
             note(&place, selector.require_any(&PARTITION, &names, &format!("--partition={list}")));
+            selector.names_machines = !selector.constraints.is_empty();
         }
         for GpuType { name, option, place } in gpu_types {
             note(
@@ -169,6 +180,6 @@ impl Script {
                 }
             }
         }
-        selector.constraints
+        selector
     }
 }

@@ -6,11 +6,13 @@
 //! - `options`: finds the options and reads their values.
 //! - `shape`: nodes, cores, memory and GPUs.
 //! - `constraints`: partitions, features and types of GPU.
+//! - `hosts`: single machines, and whole machines.
 //! - `unset_variables`: warns of variables that the script reads and does not get.
 //!
 //! The crate `borglet-script` runs the script on its machines.
 
 mod constraints;
+mod hosts;
 mod options;
 mod shape;
 mod unset_variables;
@@ -19,13 +21,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use borglet_script::{Settings, syntax};
-use cell::Attributes;
+use cell::MilliCpu;
 use cell::container::PROCESSES_DEFAULT;
 use cell::internal::{ARRAY_IDS_VARIABLE, ScriptOn, ScriptSpec, fill_file_pattern};
 use cell::spec::JobSpec;
 use proto::limits::ARGUMENT_BYTES_MAX;
 use serde_json::json;
 
+pub(crate) use self::hosts::Host;
 use self::options::{Array, Directive};
 
 /// A script may have the usual number of processes for each of its cores, up to this many cores. Our choice.
@@ -53,8 +56,12 @@ pub(crate) struct Submission {
     pub umask: u32,
     /// The value of `--script-on`.
     pub runs_on: Option<ScriptOn>,
-    /// The partitions, features and types of the cell's machines.
-    pub machines: Vec<Attributes>,
+    /// The cell's machines, if the script selects among them.
+    pub machines: Vec<Host>,
+    /// The owner's quota of CPU at the job's priority; `None` if the job needs none.
+    pub cpu_quota: Option<MilliCpu>,
+    /// Whether the cell's rules have `run.script.exclusive`.
+    pub can_mark_exclusive: bool,
 }
 
 /// A script whose options were found.
@@ -220,17 +227,22 @@ impl Script {
             umask,
             runs_on,
             machines,
+            cpu_quota,
+            can_mark_exclusive,
         } = submission;
         for name in environment.keys().filter(|name| name.starts_with("SBATCH_")) {
             self.notes.push(format!("ignored: the variable {name}; give its option with --sbatch"));
         }
         let of_file = Path::new(&self.file).file_name().map(|it| it.to_string_lossy().into_owned());
         let title = self.take_text("job-name")?.or(of_file).unwrap_or_default();
-        let (shape, array) = (self.take_shape()?, self.take("array", Array::read)?);
+        let (mut shape, array) = (self.take_shape()?, self.take("array", Array::read)?);
         if shape.node_count > 1 && array.is_some() {
             return Err(format!("{}: each task of an --array has one node", self.file));
         }
-        let constraints = self.take_constraints(&shape.gpu_types, &machines);
+        let mut selector = self.take_constraints(&shape.gpu_types, &machines);
+        self.take_host_lists(&mut selector, shape.node_count);
+        let is_exclusive = self.take_exclusive(&mut selector, &mut shape, cpu_quota);
+        self.take_all_memory(&selector, &mut shape)?;
         let runs_on = self.runs_on(shape.node_count, runs_on);
         let directory = self.take_directory(&here)?;
 
@@ -244,6 +256,7 @@ impl Script {
                 .map(|array| u32::try_from(array.ids.len()).unwrap_or(u32::MAX)),
             output: self.take("output", file_name)?.unwrap_or_else(|| usual.to_owned()),
             error_output: self.take("error", file_name)?,
+            exclusive: is_exclusive && can_mark_exclusive,
         };
         let appends = self.take("open-mode", syntax::appends)?;
 
@@ -298,8 +311,8 @@ impl Script {
             "user": user,
             "priority": priority,
             "count": array.as_ref().map_or(shape.node_count as usize, |it| it.ids.len()),
-            "limit": { "cpu": shape.cpus, "ram": shape.ram_bytes, "gpu": (shape.gpus > 0).then(|| json!({ "count": shape.gpus })) },
-            "constraints": constraints,
+            "limit": { "cpu": format!("{}m", shape.cpu_limit.0), "ram": shape.ram_bytes, "gpu": (shape.gpus > 0).then(|| json!({ "count": shape.gpus })) },
+            "constraints": selector.constraints,
             "different_machines": shape.node_count > 1,
             "run": {
                 "command": command,

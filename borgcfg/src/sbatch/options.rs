@@ -59,7 +59,7 @@ const LONG: [&str; 13] = [
 
 /// Further long options that a job honours. They do not make an abbreviation of the others ambiguous, because release 0.4 has
 /// accepted that abbreviation.
-const LATER_LONG: [&str; 3] = ["parsable", "signal", "gpu-bind"];
+const LATER_LONG: [&str; 4] = ["parsable", "signal", "gpu-bind", "exclusive"];
 
 /// Most tasks of an array: those of a job.
 const ARRAY_COUNT_MAX: u32 = cell::spec::JOB_TASK_COUNT_MAX;
@@ -165,7 +165,7 @@ fn in_full<'n>(place: &str, name: &'n str) -> Result<&'n str, String> {
     }
 }
 
-/// Reads a size in bytes. Units are powers of 1024, and without one it is in MiB.
+/// Reads a size in bytes. Units are powers of 1024, and without one it is in MiB. 0 stands for all memory of a machine.
 pub(super) fn memory(text: &str) -> Result<u64, String> {
     let (number, unit) =
         text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
@@ -182,7 +182,6 @@ pub(super) fn memory(text: &str) -> Result<u64, String> {
         .zip(shift)
         .and_then(|(number, shift)| number.checked_mul(1 << shift))
     {
-        Some(0) => Err("a job cannot ask for all memory of its machine: name a size".to_owned()),
         Some(bytes) => Ok(bytes),
         None => Err("expected a size, such as 500M or 4G".to_owned()),
     }
@@ -203,6 +202,7 @@ impl Array {
         let wrong = || {
             format!("expected up to {ARRAY_COUNT_MAX} ids, such as 0-9, 1,4,7, 0-100:10 or 1-200%4")
         };
+        let list = list.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(list);
         let mut ids = BTreeSet::new();
         for part in list.split(',') {
             let (range, step) = part.split_once(':').unwrap_or((part, "1"));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use borglet_script::syntax::{self, count, even_shares, per_node};
+use cell::{Bytes, MilliCpu};
 
 use super::{Script, options};
 
@@ -24,7 +25,11 @@ pub(super) struct Shape {
     pub node_count: u32,
     pub task_count: u32,
     pub cpus: u32,
+    /// The limit of CPU, which for a whole machine may include a part of a core.
+    pub cpu_limit: MilliCpu,
     pub ram_bytes: Option<u64>,
+    /// Whether the job has `--mem=0`.
+    pub wants_all_memory: bool,
     pub gpus: u32,
     pub gpu_types: Vec<GpuType>,
     pub variables: BTreeMap<String, String>,
@@ -35,6 +40,23 @@ pub(super) struct GpuType {
     pub name: String,
     pub option: &'static str,
     pub place: String,
+}
+
+impl Shape {
+    /// Gives each node this much CPU, whatever its processes need.
+    pub(super) fn take_all_cores(&mut self, cpu: MilliCpu) {
+        self.cpu_limit = cpu;
+        self.cpus = u32::try_from(cpu.0 / 1000).unwrap_or(u32::MAX);
+        let on_each_node = per_node((0..self.node_count).map(|_| self.cpus));
+        self.variables.insert("SLURM_CPUS_ON_NODE".to_owned(), self.cpus.to_string());
+        self.variables.insert("SLURM_JOB_CPUS_PER_NODE".to_owned(), on_each_node);
+    }
+
+    /// Gives each node this much memory.
+    pub(super) fn take_memory(&mut self, ram: Bytes) {
+        self.ram_bytes = Some(ram.0);
+        self.variables.insert("SLURM_MEM_PER_NODE".to_owned(), (ram.0 >> 20).to_string());
+    }
 }
 
 impl Script {
@@ -115,17 +137,24 @@ impl Script {
             ));
         }
 
-        let mut sizes = Vec::new();
+        let (mut sizes, mut wants_all_memory) = (Vec::new(), false);
         for (option, variable, count) in [
             ("mem", "MEM_PER_NODE", 1),
             ("mem-per-cpu", "MEM_PER_CPU", cpus),
             ("mem-per-gpu", "MEM_PER_GPU", gpus),
         ] {
             if let Some(bytes_each) = self.take(option, options::memory)? {
+                if bytes_each == 0 && option != "mem" {
+                    return Err(format!(
+                        "{}: only --mem=0 asks for all memory, and not --{option}=0",
+                        self.file
+                    ));
+                }
                 let bytes = bytes_each.saturating_mul(count.into());
                 set(variable, &(bytes_each >> 20));
                 set("MEM_PER_NODE", &(bytes >> 20));
                 sizes.push(bytes);
+                wants_all_memory = bytes_each == 0;
             }
         }
         if sizes.len() > 1 {
@@ -138,7 +167,9 @@ impl Script {
             node_count,
             task_count,
             cpus,
+            cpu_limit: MilliCpu(u64::from(cpus) * 1000),
             ram_bytes: sizes.pop(),
+            wants_all_memory,
             gpus,
             gpu_types,
             variables,

@@ -2,12 +2,21 @@ use serde_json::Value;
 
 use super::*;
 
-fn machines() -> Vec<Attributes> {
+fn machines() -> Vec<Host> {
     let labels = json!([
-        { "partition": "short", "gpu_model": "T4", "feature/fast": "true" },
-        { "partition": "long", "gpu_model": "A100", "partition/night": "true", "feature/amd": "true" },
+        { "machine-name": "n1", "partition": "short", "gpu_model": "T4", "feature/fast": "true" },
+        { "machine-name": "n2", "partition": "long", "gpu_model": "A100", "partition/night": "true", "feature/amd": "true" },
     ]);
-    serde_json::from_value(labels).unwrap()
+    let labels: Vec<cell::Attributes> = serde_json::from_value(labels).unwrap();
+    let host = |(labels, size): (cell::Attributes, u64)| Host {
+        name: labels["machine-name"].clone(),
+        labels,
+        cpu: MilliCpu(size * 1000 - 100),
+        ram: cell::Bytes(size << 30),
+        gpu_count: 2,
+        is_open: true,
+    };
+    labels.into_iter().zip([8, 64]).map(host).collect()
 }
 
 /// Returns the job of a script with these `#SBATCH` lines, and the notes.
@@ -26,6 +35,8 @@ fn translated(lines: &[&str]) -> Result<(Value, Vec<String>), String> {
             directory,
             environment,
             machines: machines(),
+            cpu_quota: Some(MilliCpu(32_000)),
+            can_mark_exclusive: true,
             ..Submission::default()
         },
         &before,
@@ -78,6 +89,15 @@ fn each_option_reaches_its_field_in_all_its_spellings() {
         (&["-t 1-0:30"], "/run/time_limit_seconds", json!(88_200)),
         (&["-t UNLIMITED"], "/run/time_limit_seconds", Value::Null),
         (&["--array=1-200%4"], "/run/max_running", json!(4)),
+        (&["--array=[0-9]%2"], "/count", json!(10)),
+        (&["--mem=0"], "/limit/ram", json!(8_u64 << 30)),
+        (&["--mem=0 -p long"], "/limit/ram", json!(64_u64 << 30)),
+        (&["--mem=0 -x n1"], "/limit/ram", json!(64_u64 << 30)),
+        (&["--exclusive"], "/limit/cpu", json!("7900m")),
+        (&["--exclusive"], "/constraints/0/values", json!(["n1"])),
+        (&["--exclusiv"], "/run/script/exclusive", json!(true)),
+        (&["-w n[1-3]"], "/constraints/0/values", json!(["n1", "n2"])),
+        (&["--exclude=n2"], "/constraints/0/value", json!("n2")),
         (&["-a 0-10:5,5,7"], "/count", json!(4)),
         (&["-a 3-9:3"], "/container/env/SLURM_ARRAY_TASK_STEP", json!("3")),
         (&["-d afterok:1:2,afterany:b"], "/run/start_after", json!(["1", "2"])),
@@ -105,24 +125,42 @@ fn each_option_reaches_its_field_in_all_its_spellings() {
 
 #[test]
 fn each_ignored_option_is_named_with_its_line() {
-    let notes = translated(&["-p gpu --exclusive", "--mail-type END", "--gres=gpu:v100:1,tmp:5G"])
-        .unwrap()
-        .1;
+    let notes =
+        translated(&["-p gpu --exclusive=user", "--mail-type END", "--gres=gpu:v100:1,tmp:5G"])
+            .unwrap()
+            .1;
     let expected = [
         "in/job.sh:4: ignored: tmp:5G in --gres",
         "in/job.sh:2: ignored: --partition=gpu, which no machine has",
         "in/job.sh:4: ignored: the type v100 in --gres, which no machine has",
-        "in/job.sh:2: ignored: --exclusive",
+        "in/job.sh:2: ignored: --exclusive=user",
         "in/job.sh:3: ignored: --mail-type",
     ];
     assert_eq!(notes[1..], expected);
 }
 
 #[test]
+fn machines_that_the_cell_cannot_give_are_a_note_and_the_script_still_runs() {
+    for (line, note) in [
+        ("-x c[1-5]", "ignored: c1, c2, c3 and 2 more in --exclude, which the cell does not have"),
+        ("-w ./hosts", "ignored: ./hosts in --nodelist, which the cell does not have"),
+        ("-w n[1", "the option is ignored"),
+        ("-w n1 -N 2", "ignored: --nodelist, which names fewer machines than the job needs"),
+        ("--exclusive -N 2", "too few suitable machines of one size"),
+        ("--exclusive -c 9", "your quota is less than whole machines need"),
+    ] {
+        let (job, notes) = translated(&[line]).unwrap();
+        assert!(notes.iter().any(|said| said.ends_with(note)), "{line}: {notes:?}");
+        assert!(job["constraints"].as_array().is_none_or(Vec::is_empty), "{line}");
+    }
+}
+
+#[test]
 fn what_is_wrong_or_cannot_be_honoured_is_refused_with_its_line() {
     for (line, expected) in [
         ("--mem=1.5G", ":2: --mem=1.5G: expected a size"),
-        ("--mem=0", ":2: --mem=0: a job cannot ask for all memory"),
+        ("--mem-per-cpu=0", "only --mem=0 asks for all memory"),
+        ("--mem=0 -c 100", "no machine suits the job"),
         ("--mem=1G --mem-per-cpu=1G", "exclude each other"),
         ("-t 1:2:3:4", ":2: --time=1:2:3:4: expected MINUTES"),
         ("-t 99999999-0", "expected MINUTES"),

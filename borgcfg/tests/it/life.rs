@@ -137,6 +137,22 @@ fn production_takes_quota_which_an_administrator_grants() {
 }
 
 #[test]
+fn a_new_cell_waits_five_minutes_for_batch_tasks_until_an_operator_chooses_a_silence() {
+    let batch_silence_after = |cell: &Cell, changes: &[&str]| {
+        cell.borgcfg(&[&["settings", "--json"], changes].concat()).json()["batch_silent_after_ms"]
+            .clone()
+    };
+    let cell = Cell::three();
+    assert_eq!(batch_silence_after(&cell, &[]), 300_000);
+    assert_eq!(batch_silence_after(&cell, &["silent_after_ms=20000"]), 20_000);
+    assert_eq!(
+        batch_silence_after(&cell, &["silent_after_ms=5000", "batch_silent_after_ms=20000"]),
+        20_000
+    );
+    assert_eq!(batch_silence_after(&cell, &["batch_silent_after_ms=0"]), 5_000);
+}
+
+#[test]
 fn machines_are_drained_and_opened_and_settings_changed() {
     let cell = Cell::alone().with_machines(2);
     cell.borgcfg(&["submit", &example("master/hello.yaml"), "--wait=60s"]).out();

@@ -1,16 +1,16 @@
 //! Moves tasks off machines that are taken out of service: a limited number in each round, and
-//! within the limits of their jobs on disruption.
+//! within the limits of their jobs on disruption. Tasks that a cordon lets finish stay.
 
 use cell::TaskId;
 use cell::borglet::{Incarnation, TaskKey};
-use cell::live::{DisruptionsLeft, Phase, State};
+use cell::live::{DisruptionsLeft, Phase, State, Timestamp};
 
 /// Maximum number of tasks moved off in one round. Our guess, so that a drain does not flood the
 /// queue.
 const EVICTION_COUNT_MAX: usize = 500;
 
 /// Returns the tasks to move off drained machines now.
-pub(crate) fn drained_tasks(state: &State) -> Vec<(TaskKey, Incarnation)> {
+pub(crate) fn drained_tasks(state: &State, now: Timestamp) -> Vec<(TaskKey, Incarnation)> {
     let mut evicted = Vec::new();
     let mut left = DisruptionsLeft::new(state);
     for (_, machine) in state.machines().filter(|(_, machine)| machine.is_drained) {
@@ -28,7 +28,7 @@ pub(crate) fn drained_tasks(state: &State) -> Vec<(TaskKey, Incarnation)> {
             if !is_there || is_inside || is_last || evicted.len() >= EVICTION_COUNT_MAX {
                 continue;
             }
-            if left.take(id) {
+            if state.is_drained_off(id, now) && left.take(id) {
                 evicted.push((state.key(id), incarnation));
             }
         }

@@ -1,9 +1,9 @@
 //! Marks machines up or down, and evicts the tasks of machines that are down.
 //!
 //! A machine that was silent for too long is marked down. Its tasks are evicted once all machines
-//! have been polled once more, at a limited rate, highest priority first. If too large a share of
-//! machines falls silent at once, nothing is evicted: the cause is more likely our network. Source:
-//! Borg (EuroSys '15) §3.3 and §4.
+//! have been polled once more, at a limited rate, highest priority first. Batch tasks are waited for
+//! longer. If too large a share of machines falls silent at once, nothing is evicted: the cause is
+//! more likely our network. Source: Borg (EuroSys '15) §3.3 and §4.
 
 use cell::MachineId;
 use cell::live::{EvictCause, Health, Op, Phase, State, Timestamp};
@@ -57,14 +57,15 @@ impl Core {
         }
         leader.rounds.health = now;
         let silent_after = self.state.settings().silent_after_ms;
+        let steady_ms = leader.clock.steady_ms();
+        let silence_of =
+            |id: MachineId| steady_ms.saturating_sub(leader.contacts.heard_at[id.index()]);
         let mut changed = Vec::new();
         for (id, machine) in self.state.machines() {
             if machine.is_removed {
                 continue;
             }
-            let silence_ms =
-                leader.clock.steady_ms().saturating_sub(leader.contacts.heard_at[id.index()]);
-            let is_silent = silence_ms > silent_after;
+            let is_silent = silence_of(id) > silent_after;
             let is_heard = leader.contacts.is_heard[id.index()] && !is_silent;
             match machine.health {
                 Health::Up if is_silent => changed.push((id, false)),
@@ -72,14 +73,14 @@ impl Core {
                 Health::Up | Health::Unknown | Health::Down { .. } => {}
             }
         }
+        let lost = lost_tasks(&self.state, now, silence_of);
         if !changed.is_empty() {
             self.propose(now, Op::Health { machines: changed }, out);
         }
-        let lost = lost_tasks(&self.state, now);
         if !lost.is_empty() {
             self.propose(now, Op::Evict { tasks: lost, cause: EvictCause::MachineLost }, out);
         }
-        let drained = drained_tasks(&self.state);
+        let drained = drained_tasks(&self.state, now);
         if !drained.is_empty() {
             self.propose(now, Op::Evict { tasks: drained, cause: EvictCause::MachineDrained }, out);
         }
@@ -87,22 +88,34 @@ impl Core {
 }
 
 /// Returns the tasks to evict now because their machines are down, the most important first.
+///
+/// `silence_of` is the steady time for which the leader has not heard a machine. The times in the log are not enough for the
+/// long wait of batch tasks, because they include jumps of clocks, and times without a leader.
 pub(crate) fn lost_tasks(
     state: &State,
     now: Timestamp,
+    silence_of: impl Fn(MachineId) -> u64,
 ) -> Vec<(cell::borglet::TaskKey, cell::borglet::Incarnation)> {
     let allowed = (state.evictions_allowed(now) as usize).min(EVICTION_COUNT_MAX);
     if state.is_mass_loss() || allowed == 0 || state.machine_counts().1 == 0 {
         return Vec::new();
     }
     let mut lost = Vec::new();
-    for (_, machine) in state.machines().filter(|&(id, _)| state.is_given_up(id, now)) {
+    for (machine_id, machine) in state.machines().filter(|&(id, _)| state.is_given_up(id, now)) {
+        let extra_silence_ms =
+            silence_of(machine_id).saturating_sub(state.settings().silent_after_ms);
         for &(incarnation, id) in machine.tasks() {
             // Tasks inside an alloc are evicted together with the alloc. Those that belong to the machine
             // could run nowhere else.
             let is_inside = state.cell().job(id.job).alloc_set.is_some();
             let is_free = state.home(id).is_none();
-            if matches!(state.record(id).phase, Phase::Running { .. }) && !is_inside && is_free {
+            let is_over =
+                state.is_task_given_up(id, now) && extra_silence_ms >= state.extra_silence_ms(id);
+            if matches!(state.record(id).phase, Phase::Running { .. })
+                && !is_inside
+                && is_free
+                && is_over
+            {
                 let priority = state.cell().job(id.job).priority;
                 lost.push((std::cmp::Reverse(priority), incarnation, state.key(id)));
             }

@@ -16,7 +16,7 @@ pub(crate) struct HiddenRules {
     /// Jobs in allocs of a lower band, with the priority of those.
     demoted: Vec<(JobId, Priority)>,
     /// Machines that waiting tasks have to avoid, because others of their job are stopping there, or because
-    /// the machines are closed to the job's owner.
+    /// the machines are closed to the job or its owner.
     avoided: BTreeMap<JobId, Vec<MachineId>>,
 }
 
@@ -34,7 +34,7 @@ impl HiddenRules {
                 .and_modify(|it| *it = priority.max(*it))
                 .or_insert(priority);
             let mut machines = state.kept_by_stopping_tasks(slot);
-            machines.extend(state.closed_to_owner(slot));
+            machines.extend(state.closed_to_job(slot));
             rules.avoided.extend((!machines.is_empty()).then_some((slot, machines)));
         }
         if state.preempts_within_band() && !state.has_allocs() {

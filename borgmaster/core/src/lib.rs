@@ -233,8 +233,17 @@ pub struct WantedSet {
     pub tasks: Vec<WantedTask>,
     /// Placements that the machine no longer has to run; always empty if `is_whole`.
     pub gone: Vec<Incarnation>,
-    /// Whether the machine must not be sent its tasks yet, but only asked which of them it has.
-    pub is_withheld: bool,
+    /// Why the machine must only be polled for now, and not be sent its tasks.
+    pub withheld: Option<Withheld>,
+}
+
+/// A reason not to send a machine its tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Withheld {
+    /// The state may have placements that the machine has already run and forgotten. Its report has to show which it lacks.
+    AfterRecovery,
+    /// The machine would stop the tasks that were evicted in its absence, and marking it as up may take the evictions back.
+    WhileDown,
 }
 
 /// Decisions of one replica, with its copy of the replicated state.
@@ -262,6 +271,8 @@ pub struct Config {
     pub rules_max: u32,
     /// Rules of the time zones of cron jobs.
     pub time_zones: TimeZones,
+    /// Whether this version has founded the cell, which then gets the defaults of the newest rules.
+    pub is_founder: bool,
 }
 
 impl Default for Config {
@@ -272,6 +283,7 @@ impl Default for Config {
             pass_task_count_max: plan::PASS_TASK_COUNT_MAX,
             rules_max: RULES_NEWEST,
             time_zones: TimeZones::default(),
+            is_founder: false,
         }
     }
 }
@@ -381,7 +393,7 @@ impl Core {
             }
             Input::Heard(heard) => self.heard(now, heard, &mut out),
             Input::Planned(result) => self.planned(now, result, &mut out),
-            Input::Own(op) if self.leader.is_some() => self.propose(now, op, &mut out),
+            Input::Own(op) if self.leader.is_some() => self.propose_own(now, op, &mut out),
             Input::Own(_) => {}
             Input::Tick => self.tick(now, &mut out),
         }
@@ -438,6 +450,18 @@ impl Core {
             leader.rounds.expire = now;
             self.propose(now, Op::Expire, out);
         }
+    }
+
+    /// Proposes an operation of the shell. A new cell gets its defaults in the entry that adopts their rules, so that no
+    /// change of leader comes between the two.
+    fn propose_own(&self, now: Timestamp, op: Op, out: &mut Vec<Output>) {
+        let is_founding = self.config.is_founder
+            && self.state.rules() == 1
+            && matches!(op, Op::Adopt { rules: 6.. });
+        let ops = [op].into_iter().chain(is_founding.then(|| ExtendedOp::UseNewDefaults.into()));
+        let entry =
+            Entry { at: now, commands: ops.map(|op| Command { request: None, op }).collect() };
+        out.push(Output::Propose { token: None, data: encode(&entry) });
     }
 
     /// Proposes an operation in the master's own name.

@@ -20,7 +20,7 @@ use cell::borglet::{
 use cell::internal::{CellFault, EndFacts, ExtendedReport};
 use cell::live::{Observation, Phase, Seen, State, Timestamp};
 
-use crate::{UsageSample, WantedSet};
+use crate::{UsageSample, WantedSet, Withheld};
 
 /// News from a machine's report for the core.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,8 +84,8 @@ struct Link {
     /// Generation of `tasks`.
     generation: u64,
     tasks: BTreeMap<Incarnation, WantedTask>,
-    /// Whether the machine is only polled, as [`WantedSet::is_withheld`] demands.
-    is_withheld: bool,
+    /// Why the machine is only polled, from [`WantedSet::withheld`].
+    withheld: Option<Withheld>,
     /// Last message to the machine; `None` if it is unknown what the machine holds.
     sent: Option<Sent>,
     /// Time and generation of the last message with all tasks, until the machine confirms it.
@@ -157,7 +157,7 @@ impl LinkShard {
             Entry::Vacant(place) => place.insert(Link {
                 generation: wanted.generation,
                 tasks: BTreeMap::new(),
-                is_withheld: false,
+                withheld: None,
                 sent: None,
                 whole: None,
                 polled_at: None,
@@ -245,12 +245,13 @@ impl LinkShard {
             link.reported.insert(task.incarnation, seen);
         }
         let is_current = report.term == self.term && report.generation == link.generation;
+        let is_recovering = link.withheld == Some(Withheld::AfterRecovery);
         // A machine that has not heard this term yet may still get orders from an earlier master.
-        if link.is_withheld && report.term < self.term {
+        if is_recovering && report.term < self.term {
             link.reported.clear();
             return;
         }
-        if link.is_withheld || (is_current && !report.needs_whole) {
+        if is_recovering || (is_current && !report.needs_whole) {
             let missing = |task: &&WantedTask| !link.reported.contains_key(&task.incarnation);
             let tasks = link.tasks.values().filter(missing);
             heard.missing = tasks.map(|task| (task.key, task.incarnation)).collect();
@@ -269,9 +270,9 @@ impl LinkShard {
 
 impl Link {
     fn take(&mut self, wanted: WantedSet) {
-        let WantedSet { machine: _, term: _, generation, is_whole, tasks, mut gone, is_withheld } =
+        let WantedSet { machine: _, term: _, generation, is_whole, tasks, mut gone, withheld } =
             wanted;
-        self.is_withheld = is_withheld;
+        self.withheld = withheld;
         self.generation = generation;
         if is_whole {
             let is_wanted = |incarnation: &&Incarnation| {
@@ -287,6 +288,10 @@ impl Link {
             }
             if let Some(sent) = &mut self.sent {
                 sent.stale.entry(incarnation).or_insert(before.is_some());
+            }
+            // If the task comes back with its machine, the core has ignored the reports about it so far.
+            if before.is_none() {
+                self.reported.remove(&incarnation);
             }
             self.tasks.insert(incarnation, task);
         }
@@ -309,7 +314,7 @@ impl Link {
         now: Timestamp,
         out: &mut Vec<ShardOutput>,
     ) {
-        if self.is_withheld {
+        if self.withheld.is_some() {
             return;
         }
         let generation = self.generation;
@@ -463,7 +468,7 @@ mod tests {
 
     fn whole(generation: u64, tasks: Vec<WantedTask>) -> WantedSet {
         let (machine, term, gone) = (MACHINE, 1, Vec::new());
-        WantedSet { machine, term, generation, is_whole: true, tasks, gone, is_withheld: false }
+        WantedSet { machine, term, generation, is_whole: true, tasks, gone, withheld: None }
     }
 
     fn changed(generation: u64, tasks: Vec<WantedTask>, gone: &[u64]) -> WantedSet {

@@ -102,7 +102,8 @@ impl Estimate {
     /// # Errors
     /// [`Ended`] if the task no longer runs in this placement.
     fn change(&self, state: &State, incarnation: Incarnation) -> Result<Option<Resources>, Ended> {
-        let record = state.task_id(self.key).map(|id| state.record(id)).ok_or(Ended)?;
+        let id = state.task_id(self.key).ok_or(Ended)?;
+        let record = state.record(id);
         match record.phase {
             Phase::Running { place, .. } if place.incarnation == incarnation => {}
             Phase::Running { .. }
@@ -114,7 +115,10 @@ impl Estimate {
         let known = record.reservation.unwrap_or(record.limit);
         let is_due = is_due(self.cpu, known.cpu.0, record.limit.cpu.0)
             || is_due(self.ram, known.ram.0, record.limit.ram.0);
-        Ok(is_due.then_some(Resources {
+        let is_exclusive = || {
+            state.job_at(id.job).spec.run.extended().script.is_some_and(|script| script.exclusive)
+        };
+        Ok((is_due && !is_exclusive()).then_some(Resources {
             cpu: MilliCpu(self.cpu),
             ram: Bytes(self.ram),
             ..record.limit

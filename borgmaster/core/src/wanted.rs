@@ -10,7 +10,7 @@ use cell::live::{GRACE_MS_MAX_IN_THE_WAY, Phase, State};
 use cell::spec::RunSpec;
 use cell::{JobKind, MachineId, TaskId};
 
-use crate::WantedSet;
+use crate::{WantedSet, Withheld};
 
 /// Ports at which the first tasks of gangs listen, each by its job's number. They lie below those that borglets hand out.
 const GANG_PORTS: std::ops::Range<u64> = 15_000..20_000;
@@ -27,7 +27,7 @@ pub(crate) fn of(state: &State, machine: MachineId, term: u64) -> WantedSet {
         is_whole: true,
         tasks: tasks.collect(),
         gone,
-        is_withheld: is_withheld(state, machine),
+        withheld: withheld(state, machine),
     }
 }
 
@@ -53,13 +53,15 @@ pub(crate) fn changed(
         is_whole: false,
         tasks,
         gone,
-        is_withheld: is_withheld(state, machine),
+        withheld: withheld(state, machine),
     }
 }
 
-/// Returns whether the state may have placements that a machine has already run and forgotten.
-fn is_withheld(state: &State, machine: MachineId) -> bool {
-    state.closure(machine).is_some_and(|closure| closure.reason == ClosureReason::Recovery)
+fn withheld(state: &State, machine: MachineId) -> Option<Withheld> {
+    if state.closure(machine).is_some_and(|closure| closure.reason == ClosureReason::Recovery) {
+        return Some(Withheld::AfterRecovery);
+    }
+    (state.rules() >= 6 && state.machine_at(machine).is_down()).then_some(Withheld::WhileDown)
 }
 
 /// Returns a task as its machine has to run it; `None` if the machine must not run it. Allocs are

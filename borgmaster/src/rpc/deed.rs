@@ -1,6 +1,6 @@
 //! Names what clients ask for, and what came of it, for the audit log.
 
-use cell::live::{MemberChange, Op, ReleaseStep};
+use cell::live::{ExtendedOp, MemberChange, Op, ReleaseStep};
 use proto::WireError;
 use proto::reply::Reply;
 use tonic::{Response, Status};
@@ -8,7 +8,14 @@ use tonic::{Response, Status};
 /// Returns the kind of an operation and what it is about; `None`: it is not noted.
 pub(super) fn of(op: &Op) -> Option<(&'static str, String)> {
     if let Some(op) = op.extended() {
-        return Some((op.name(), String::new()));
+        let subject = if let ExtendedOp::Cordon { machine: name, .. }
+        | ExtendedOp::SetTimeLimit { job: name, .. } = &op
+        {
+            name.clone()
+        } else {
+            String::new()
+        };
+        return Some((op.name(), subject));
     }
     Some(match op {
         // Plans come several times a second, and would push everything else out of the file. Events tell of them.

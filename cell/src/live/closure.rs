@@ -117,17 +117,20 @@ impl State {
         self.extended.closures.iter().map(|(&machine, closure)| (MachineId(machine), closure))
     }
 
-    /// Iterates over the machines that are open, but not to a job's owner. A job whose tasks belong to machines has nowhere
-    /// else to go, and is not kept out.
+    /// Iterates over the machines that are open, but not to a job or its owner. A job whose tasks belong to machines has
+    /// nowhere else to go, and is not kept out.
     #[doc(hidden)]
-    pub fn closed_to_owner(&self, slot: JobId) -> impl Iterator<Item = MachineId> {
+    pub fn closed_to_job(&self, slot: JobId) -> impl Iterator<Item = MachineId> {
         let keeps_out = move |closure: &Closure| {
             !closure.is_on_trial
                 && !closure.is_for_everyone
                 && closure.users.contains(&self.job_at(slot).spec.user)
                 && !self.has_homes(slot)
         };
-        self.closures().filter(move |(_, closure)| keeps_out(closure)).map(|(machine, _)| machine)
+        let closed = self.closures().filter(move |(_, closure)| keeps_out(closure));
+        closed
+            .map(|(machine, _)| machine)
+            .chain(self.failing_machines(slot).map(|(machine, _)| machine))
     }
 
     /// Returns whether a job's tasks are bound to machines, by their volumes or as one task per machine.

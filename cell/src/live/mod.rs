@@ -14,6 +14,8 @@
 //! - `record`, `quota`, `session`, `settings`, `members`: the records that a state consists of.
 //! - `details`: what borglets tell about single tasks. `choice`: who placed a task, and where it moves.
 //! - `past`: how each task's last run ended. `closure`: machines that get no tasks because they do not work.
+//! - `cordon`: drained machines that let their tasks finish. `silence`: how long a silent machine's tasks are waited for.
+//! - `gpu_only`: machines that are kept for jobs with GPUs.
 //! - `history`: earlier specs of jobs, and canaries. `services`: where the tasks of jobs listen.
 //! - `schedule`: jobs that run at given times. `home`: tasks that belong to a machine.
 //! - `charge`: what tasks use of quota. `sooner`: where a task that waits for its room could start instead.
@@ -37,11 +39,13 @@ mod charge;
 mod check;
 mod choice;
 pub(crate) mod closure;
+pub(crate) mod cordon;
 mod details;
 mod disruption;
 pub mod estimate;
 mod export;
 mod extended;
+pub(crate) mod gpu_only;
 mod hash;
 mod history;
 mod home;
@@ -60,6 +64,7 @@ pub(crate) mod script;
 mod services;
 mod session;
 mod settings;
+mod silence;
 mod sooner;
 mod staged;
 mod standing;

@@ -161,6 +161,22 @@ impl State {
         all
     }
 
+    /// Returns whether the runs of a job count for its owner's past usage.
+    pub(super) fn charges_runs_of(&self, slot: JobId) -> bool {
+        self.queue.settings.discipline.is_some() && self.is_queued(slot)
+    }
+
+    /// Takes back the charge for a task's present run, which was believed to have ended at `ended_at`.
+    pub(super) fn refund_run(&mut self, id: TaskId, ended_at: Timestamp) {
+        let mut charged = BTreeMap::new();
+        self.add_run(&mut charged, id, ended_at);
+        let queue = std::sync::Arc::make_mut(&mut self.queue);
+        for (user, run) in charged {
+            let usage = queue.usage.entry(user).or_default();
+            *usage = usage.minus(run, queue.settings.half_life_ms);
+        }
+    }
+
     /// Adds the usage of a task's present run, if it has one.
     pub(super) fn add_run(&self, to: &mut BTreeMap<String, PastUsage>, id: TaskId, now: Timestamp) {
         let (task, half_life_ms) = (self.record(id), self.queue.settings.half_life_ms);

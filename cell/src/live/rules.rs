@@ -61,6 +61,11 @@
 //! - Among victims that are otherwise equal, a Borg-style policy preempts those that started last.
 //! - Jobs may state their checkpoint interval, and a move then loses only the work since the last checkpoint.
 //! - A scheduler outside of the master may start a gang if the batch queue has no discipline.
+//! - Batch tasks have a silence limit of their own, and a copy that returns is kept if no replacement has started.
+//! - A machine may be cordoned, and a drain may wait for batch tasks.
+//! - A time limit can be changed by itself, and an administrator can extend it beyond the cell's limits.
+//! - A job avoids a machine on which its tasks fail quickly while they work elsewhere.
+//! - Machines may be kept for jobs with GPUs, and a batch script may have its machines to itself.
 //!
 //! [`Op::Adopt`]: super::Op::Adopt
 //! [`Op::Restart`]: super::Op::Restart

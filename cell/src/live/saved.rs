@@ -363,7 +363,22 @@ impl State {
         if state.closures().any(|(machine, _)| machine.index() >= state.machines.len()) {
             return Err(wrong("a machine that is not there is closed".to_owned()));
         }
+        let is_cordon_sound =
+            |&id: &u32| state.machines.get(id as usize).is_some_and(|machine| machine.is_drained);
+        if !state.extended.cordons.keys().all(is_cordon_sound) {
+            return Err(wrong("a cordon has no drained machine".to_owned()));
+        }
+        let is_on_its_machine =
+            |place: super::Place| place.on == crate::job::Host::Machine(place.machine);
+        if !state.extended.lost_runs.values().all(|run| is_on_its_machine(run.place)) {
+            return Err(wrong("a lost run has two machines".to_owned()));
+        }
+        let mut failing = state.extended.quick_failures.values().flat_map(|streaks| streaks.keys());
+        if failing.any(|&machine| machine as usize >= state.machines.len()) {
+            return Err(wrong("tasks have failed on a machine that is not there".to_owned()));
+        }
         state.mark_closed_machines();
+        state.keep_jobs_off_gpu_machines();
         state.queue = Arc::new(saved.queue.unwrap_or_default());
         state.queue.settings.check().map_err(|error| wrong(error.to_string()))?;
         if state

@@ -26,6 +26,9 @@ pub struct ScriptSpec {
     /// Name of the file for standard error. By default, standard error goes to the output file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_output: Option<String>,
+    /// Whether the job's limit is all cores of its machines, of which the cell then lends none to other tasks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exclusive: bool,
 }
 
 /// The nodes on which a batch script runs.

@@ -388,6 +388,12 @@ impl Client {
         }
     }
 
+    /// Returns another client with the same identity, which asks only the replica at this address.
+    #[must_use]
+    pub fn of_replica(&self, address: String) -> Self {
+        Self::new(Config { cell: vec![address], ..self.config.clone() })
+    }
+
     /// Asks the replica at this address from now on, as long as it answers.
     pub fn follow(&mut self, leader: String) {
         self.leader = Some(leader);
@@ -535,9 +541,7 @@ impl Client {
             let wanted = u32::try_from(count_max - items.len()).unwrap_or(PAGE_COUNT_MAX);
             let paging = Paging { limit: wanted.min(PAGE_COUNT_MAX), after: after.take() };
             let status = self.status(T::question(filter.clone(), paging)).await?;
-            extended.tasks.extend(status.extended.tasks);
-            extended.closures.extend(status.extended.closures);
-            extended.labels.extend(status.extended.labels);
+            extended.extend(status.extended);
             let page = T::page(status.answer).ok_or_else(wrong_answer)?;
             items.extend(page.items);
             match page.next {

@@ -4,8 +4,8 @@ mod status;
 
 use cell::live::{Amounts, Timestamp};
 pub use status::{
-    Label, Tone, ended, is_asleep, job_label, job_state, least, machine_label, machine_state,
-    phase_label, placed, remarks, room, why,
+    Label, Tone, emptying, ended, is_asleep, job_label, job_state, least, machine_label,
+    machine_state, phase_label, placed, remarks, room, why,
 };
 pub use terminal::{Column, bytes, counted as count, grouped, list as table};
 
@@ -85,6 +85,11 @@ pub fn run_time(ms: u64) -> String {
 /// Formats how soon something is expected: `in 3 min`, or `now`.
 pub fn until(at: Timestamp, now: Timestamp) -> String {
     if at > now { format!("in {}", since(now, at)) } else { "now".to_owned() }
+}
+
+/// Formats the time until a time limit: `3 h`, or nothing without a limit.
+pub fn time_left(limit_at: Option<Timestamp>, now: Timestamp) -> String {
+    limit_at.map(|at| since(now, at)).unwrap_or_default()
 }
 
 #[cfg(test)]

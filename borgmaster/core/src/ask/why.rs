@@ -106,7 +106,7 @@ pub fn why_of_leader(
     lines.extend(why.notes.iter().cloned());
     if why.phase == PhaseKind::Pending {
         let mut occupancy = with_stakes(present_occupancy(state), state, now, policy);
-        let closed: Vec<MachineId> = state.closed_to_owner(id.job).collect();
+        let closed: Vec<MachineId> = state.closed_to_job(id.job).collect();
         for (row, (machine, _)) in
             state.machines().filter(|(_, record)| !record.is_removed).enumerate()
         {
@@ -424,6 +424,14 @@ fn broken_machines(state: &State, id: TaskId) -> Vec<String> {
         .take(NAMED_COUNT_MAX)
         .map(|(machine, closure)| format!("machine {} is {}", name(machine), closure.text()))
         .collect();
+    for (machine, until) in state.failing_machines(id.job).take(NAMED_COUNT_MAX) {
+        notes.push(format!(
+            "the job avoids machine {0} for another {1} min, because its tasks failed quickly there and worked elsewhere; \
+             `borgcfg machines open {0}` ends that",
+            name(machine),
+            until.since_ms(state.now()).div_ceil(60_000)
+        ));
+    }
     let failed: Vec<&str> =
         state.record(id).failed_start_machines().iter().map(|&machine| name(machine)).collect();
     if !failed.is_empty() {
@@ -457,7 +465,7 @@ fn stays(state: &State, id: TaskId) -> Option<String> {
     let (job, task) = (state.job_at(id.job), state.record(id));
     let place = task.phase.place().filter(|_| state.is_held(id))?;
     let machine = state.machine_at(place.machine);
-    let wish = if machine.is_drained {
+    let wish = if state.is_drained_off(id, state.now()) {
         format!("machine {} is being drained", machine.spec.name)
     } else if job.is_outdated(task) {
         format!("the job has a newer version, {}", job.version)

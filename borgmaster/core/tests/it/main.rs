@@ -9,6 +9,7 @@ mod learning;
 mod least_loss;
 mod life;
 mod local;
+mod long_work;
 mod migration;
 mod moves;
 mod outside;

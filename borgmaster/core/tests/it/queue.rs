@@ -251,7 +251,12 @@ fn no_field_and_no_update_is_a_way_past_the_queue() {
     start_with(&mut local, "sly", json!({ "constraints": made_up }));
     assert_eq!(listed(&local), ["wide resources", "sly order"]);
     let longer = json!({ "priority": 0, "count": 3, "limit": { "cpu": 4, "ram": 256 }, "run": { "time_limit_seconds": 101 } });
-    assert!(local.apply("first", longer).unwrap_err().to_string().contains("get no more time"));
+    let without_admins =
+        cell::live::Settings { admins: Vec::new(), ..local.state().settings().clone() };
+    local.ask(Op::Configure(without_admins)).unwrap();
+    assert!(
+        local.apply("first", longer).unwrap_err().to_string().contains("only an administrator")
+    );
 }
 
 #[test]

@@ -47,6 +47,8 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
             .minor()
             .by_number(|it: &&JobSummary| it.waiting_since.map_or(0, |since| now.since_ms(since))),
         Column::number("age").minor().by_number(|it| now.since_ms(job(it).submitted_at)),
+        Column::number("time left").minor(),
+        Column::number("number").minor().by_number(|it| job(it).uid),
     ];
     let list = table::paged(query, "Jobs", &columns, "age", &jobs, |it| {
         let Some(job) = state.job_status(job(it).name()) else { return Vec::new() };
@@ -62,6 +64,8 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
             tasks(PhaseKind::Failed),
             job.waiting_since.map(|since| show::since(since, *now)).unwrap_or_default(),
             show::since(job.submitted_at, *now),
+            show::time_left(state.next_time_limit_at(it.slot), *now),
+            job.uid.to_string(),
         ]
     })?;
     let body = html! {

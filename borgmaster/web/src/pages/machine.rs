@@ -55,7 +55,8 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
         h2 { "Latest events" }
         (events::latest(view, &[("machine", name)], |event| events::machine_of(event) == Some(id)))
         (commands([
-            ("Drain", when(!machine.is_drained, "machines drain")),
+            ("Let tasks finish", when(!machine.is_drained, "machines cordon")),
+            ("Drain", when(!machine.is_drained || state.cordon_status(id).is_some(), "machines drain")),
             ("Put into service", when(machine.is_drained || state.closure(id).is_some_and(|closure| closure.trial_at.is_some()), "machines open")),
             ("Remove", when(machine.task_count == 0, "machines remove")),
         ]))
@@ -65,7 +66,13 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
 
 /// Renders a machine's state, without the reason for a closure.
 pub(super) fn state_badge(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Markup {
-    badge(&show::machine_label(machine, view.snapshot.state.closure(id), view.now))
+    let state = &view.snapshot.state;
+    badge(&show::machine_label(
+        machine,
+        state.closure(id),
+        state.cordon_status(id).as_ref(),
+        view.now,
+    ))
 }
 
 /// Renders the page of a machine that only events still name.
@@ -89,7 +96,7 @@ fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Mark
             "Its borglet at " (machine.address) " stopped responding, and was declared down " (show::since(since, view.now))
             " ago: the machine, the borglet or the network is down. "
             @if summary.cell.is_mass_loss { "So many machines are down that no task is moved." }
-            @else { "Its tasks are moved to other machines where possible." }
+            @else { "Its services are moved to other machines where possible, and its batch tasks once the silence has lasted for batch_silent_after_ms." }
         }),
     }
     if let Some(closure) = state.closure(id) {
@@ -104,7 +111,11 @@ fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Mark
     }
     if machine.is_drained {
         all.push(html! {
-            "It is drained, and takes no tasks. "
+            @if let Some(cordon) = state.cordon_status(id) {
+                "It takes no new tasks, and lets running ones finish"
+                @if machine.task_count > 0 { ": " (show::emptying(&cordon, view.now)) }
+                ". "
+            } @else { "It is drained, and takes no tasks. " }
             @for job in &machine.held_by { (job_link(job)) " still has tasks here, because moving them would exceed its max_disrupted. " }
         });
     }

@@ -231,7 +231,10 @@ fn runs(view: &View<'_>, id: TaskId) -> Vec<Run> {
             TaskStep::Died(cause) => describe_death(cause),
             TaskStep::Unassigned => "was unassigned from its machine before it started".to_owned(),
         };
-        run.end.get_or_insert((event.at, cause));
+        // An end before a newer `Scheduled` of the same run was taken back, when a silent machine returned.
+        if run.placed_at.is_none() {
+            run.end.get_or_insert((event.at, cause));
+        }
     }
     runs.into_values().rev().collect()
 }

@@ -265,7 +265,7 @@ impl State {
             Some(job) => Job { alloc_set, ..job },
             None => read_job(spec, kind, UserId(0), alloc_set)?,
         };
-        Ok(with_format(spec, job))
+        Ok(self.kept_off_gpu_machines(spec, with_format(spec, job)))
     }
 
     pub(in crate::live) fn user_id(&mut self, name: &str) -> UserId {

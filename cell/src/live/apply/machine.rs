@@ -7,6 +7,7 @@ use super::{Context, Tally};
 use crate::id::{JobId, MachineId, TaskId};
 use crate::live::account::{Account, Size};
 use crate::live::closure::{Closure, ClosureChange, ClosureReason};
+use crate::live::cordon::Cordon;
 use crate::live::outcome::{Change, Done, MachineStep, Outcome, Rejected, What};
 use crate::live::record::{AfterStop, Health, MachineRecord, Phase};
 use crate::live::{DataOf, EvictCause, State, hash};
@@ -128,6 +129,7 @@ impl State {
         let hosts = machines.iter().filter_map(|(_, address)| address.rsplit_once(':'));
         let hosts: BTreeSet<&str> = hosts.map(|(host, _)| host).collect();
         self.share_ports(|host| hosts.contains(host));
+        self.notice_gpu_only_machines(machines.iter().map(|(spec, _)| spec));
         context.change(Change::Machines);
     }
 
@@ -175,7 +177,9 @@ impl State {
         context.change(Change::Open(id, is_open));
         let step = if is_up { MachineStep::Up } else { MachineStep::Down };
         self.machine_event(context, id, step);
-        if !is_up {
+        if is_up {
+            self.take_back_lost_runs(context, id);
+        } else {
             self.clear_unstarted(context, id);
         }
         true
@@ -238,13 +242,18 @@ impl State {
         context: &mut Context,
         name: &str,
         is_drained: bool,
+        cordon: Option<Cordon>,
     ) -> Outcome {
         let id = self.known_machine(name)?;
+        self.put_cordon(id, cordon);
         // An operator can vouch for a machine's starts, but only its borglet knows about the disk and the tasks.
         if !is_drained
             && self.closure(id).is_some_and(|closure| closure.reason == ClosureReason::FailedStarts)
         {
             self.put_closure(context, id, None);
+        }
+        if !is_drained {
+            self.forget_streaks(context, |_, machine| machine == id);
         }
         if self.machines[id.index()].is_drained == is_drained {
             return Ok(Done::Done);
@@ -255,6 +264,14 @@ impl State {
         let step = if is_drained { MachineStep::Drained } else { MachineStep::Repaired };
         self.machine_event(context, id, step);
         Ok(Done::Done)
+    }
+
+    fn put_cordon(&mut self, id: MachineId, cordon: Option<Cordon>) {
+        if let Some(cordon) = cordon {
+            Arc::make_mut(&mut self.extended).cordons.insert(id.0, cordon);
+        } else if self.cordon(id).is_some() {
+            Arc::make_mut(&mut self.extended).cordons.remove(&id.0);
+        }
     }
 
     fn note_drain(&mut self, id: MachineId, is_drained: bool) {
@@ -276,6 +293,7 @@ impl State {
         }
         self.give_data_up(id)?;
         self.note_drain(id, false);
+        self.put_cordon(id, None);
         self.put_closure(context, id, None);
         let jobs = self.jobs_on_every_machine();
         let was_taken: Vec<bool> =

@@ -10,11 +10,13 @@ mod faults;
 mod gang;
 mod job;
 mod limits;
+mod lost_runs;
 mod machine;
 mod members;
 mod migration;
 mod moves;
 mod observe;
+mod quick_failures;
 mod reassign;
 mod recover;
 mod release;
@@ -32,7 +34,10 @@ mod user;
 use std::collections::BTreeMap;
 
 pub use self::admission::QuotaWait;
+pub(super) use self::lost_runs::LostRun;
+pub(super) use self::quick_failures::Streaks;
 pub use self::try_out::TryOut;
+use super::cordon::{Cordon, DEADLINE_MS_MAX};
 use super::op::{Command, Entry, EvictCause, Needs, Op, Proposal, Request, Timestamp};
 use super::outcome::{Applied, Change, Done, Event, Outcome, Rejected, What};
 use super::record::{Phase, Place};
@@ -235,6 +240,14 @@ impl State {
                 ExtendedOp::Recover { saved_at } => self.recover(context, saved_at),
                 ExtendedOp::Requeue(run) => return self.requeue_script(context, user, run),
                 ExtendedOp::OfferSteps(run, endpoint) => self.offer_steps(user, run, endpoint)?,
+                ExtendedOp::UseNewDefaults => self.use_new_silence_default(),
+                ExtendedOp::Cordon { machine, deadline_in_ms } => {
+                    let deadline = deadline_in_ms.map(|wait_ms| self.now.plus_ms(wait_ms));
+                    return self.set_drained(context, &machine, true, Some(Cordon { deadline }));
+                }
+                ExtendedOp::SetTimeLimit { job, seconds } => {
+                    return self.set_time_limit(context, user, &job, seconds);
+                }
             }
             return Ok(Done::Done);
         }
@@ -252,8 +265,8 @@ impl State {
                 Ok(Done::Done)
             }
             Op::AddMachines { machines } => self.add_machines(context, user, machines),
-            Op::Drain { machine } => self.set_drained(context, machine, true),
-            Op::Repair { machine } => self.set_drained(context, machine, false),
+            Op::Drain { machine } => self.set_drained(context, machine, true, None),
+            Op::Repair { machine } => self.set_drained(context, machine, false, None),
             Op::RemoveMachine { machine } => self.remove_machine(context, machine),
             Op::Configure(settings) => {
                 // The master names the cell when it founds it.
@@ -261,7 +274,7 @@ impl State {
                     let problem = format!("a cell keeps its name, {:?}", self.settings.cell_name);
                     return Err(SpecError::new("settings.cell_name", problem).into());
                 }
-                self.settings = settings.clone();
+                self.put_settings(settings.clone());
                 Ok(Done::Done)
             }
             Op::ConfigureQueue(settings) => {
@@ -302,6 +315,9 @@ impl State {
                 }
                 self.rules = self.rules.max(*rules);
                 self.recharge_all();
+                if self.notice_all_gpu_only_machines() {
+                    context.change(Change::Machines);
+                }
                 Ok(Done::Done)
             }
             Op::Restart { job, indexes, leaves_data } => {
@@ -389,6 +405,8 @@ impl State {
         self.drop_dead_jobs(context);
         self.forgive_stuck_tasks(context);
         self.retry_failed_starts(context);
+        self.forget_replaced_runs();
+        self.end_pauses(context);
         self.stop_overdue_tasks(context);
         self.settle_surges(context);
     }
@@ -456,6 +474,13 @@ fn check_form(
         Op::RestorePart { offset, data, .. } => match extended {
             Some(ExtendedOp::Set(changes)) => _ = ExtendedSettings::default().with(changes)?,
             Some(ExtendedOp::OfferSteps(_, endpoint)) => endpoint.check()?,
+            Some(ExtendedOp::Cordon { machine, deadline_in_ms }) => {
+                check_name("machine", machine)?;
+                if deadline_in_ms.is_some_and(|wait_ms| wait_ms > DEADLINE_MS_MAX) {
+                    return Err(SpecError::new("deadline", "it is at most 365 days away").into());
+                }
+            }
+            Some(ExtendedOp::SetTimeLimit { job, .. }) => check_name("job", job)?,
             Some(_) => {}
             None => check_part(*offset, data)?,
         },
@@ -496,6 +521,11 @@ fn new_field(spec: &JobSpec, rules: u32) -> Option<&'static str> {
             "run.checkpoint_seconds",
             6,
             rules < 6 && spec.run.extended().checkpoint_seconds.is_some(),
+        ),
+        (
+            "run.script.exclusive",
+            6,
+            rules < 6 && spec.run.extended().script.is_some_and(|script| script.exclusive),
         ),
         ("container.files", 3, spec.container.as_ref().is_some_and(|it| !it.files.is_empty())),
     ];

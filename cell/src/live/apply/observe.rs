@@ -73,6 +73,8 @@ impl State {
                 self.leave(context, id, place, true);
                 if !self.excuse_exit(context, id, place, cause) {
                     self.note_end(context, id, place, EndCause::of_exit(cause));
+                    let measured_ms = context.facts_of(&place).ran_ms.unwrap_or(ran_ms);
+                    self.count_exit(context, id, place, cause, measured_ms);
                     self.exited(context, id, place, cause, ran_ms);
                 }
                 self.after_leave(context, place);
@@ -259,8 +261,7 @@ impl State {
         let is_due = match cause {
             EvictCause::MachineLost => return self.evict_lost(context, id, place),
             EvictCause::MachineDrained => {
-                let machine = &self.machines[place.machine.index()];
-                machine.is_drained && !machine.is_down()
+                self.is_drained_off(id, self.now) && !self.machine_at(place.machine).is_down()
             }
             EvictCause::Updated => {
                 let left = || self.rollout_left(id.job, self.now);
@@ -289,7 +290,7 @@ impl State {
         let count = 1 + self.envelopes.get(&id).map_or(0, |envelope| envelope.tasks.len() as u64);
         let allowed = self.allowance_at(self.now);
         // An alloc goes together with all tasks in it, even if the allowance is for one task only.
-        let is_given_up = self.is_given_up(place.machine, self.now);
+        let is_given_up = self.is_task_given_up(id, self.now);
         if !is_given_up || self.is_mass_loss() || allowed < 1000 {
             return false;
         }
@@ -314,6 +315,7 @@ impl State {
                 self.after_leave(context, place);
             }
             Phase::Running { .. } => {
+                self.remember_lost_run(id);
                 self.leave(context, id, place, true);
                 self.requeue(context, id, Left::Evicted(EvictCause::MachineLost), 0, true);
                 let what = crate::live::What::Task {

@@ -36,6 +36,8 @@ impl State {
     pub(super) fn recover(&mut self, context: &mut Context, saved_at: Timestamp) {
         self.skip_lost_numbers(saved_at);
         Arc::make_mut(&mut self.extended).lineage = Some(self.now);
+        // The lost part of the log may have replaced these tasks.
+        Arc::make_mut(&mut self.extended).lost_runs.clear();
         for secret in Arc::clone(&self.roster).invitations.keys() {
             self.put_invitation(secret, None);
         }

@@ -144,6 +144,7 @@ impl State {
     }
 
     fn restart_task(&mut self, context: &mut Context, id: TaskId) {
+        self.forget_lost_run(id);
         match self.record(id).phase {
             Phase::Running { .. } => {
                 self.stop(context, id, AfterStop::Requeue(EvictCause::Updated));

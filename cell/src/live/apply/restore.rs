@@ -148,8 +148,26 @@ impl State {
         state.queue = Arc::new(if state.has_rules_3() { queue } else { Default::default() });
         // What migration has cost and used up has happened, whichever state follows.
         state.extended = Arc::clone(&self.extended);
-        Arc::make_mut(&mut state.extended).settings = saved.extended.settings.clone();
+        let extended = Arc::make_mut(&mut state.extended);
+        extended.settings = saved.extended.settings.clone();
+        extended.lost_runs.clear();
+        extended.quick_failures.clear();
+        if state.settings.silent_after_ms != self.settings.silent_after_ms {
+            extended.has_new_silence_default = saved.extended.has_new_silence_default;
+        }
+        // A cordon goes with its drain, which is that of the saved state for the machines that it knows.
+        for (saved_id, id) in (0..).zip(&machine_of) {
+            let Some(id) = id.filter(|_| !saved.machines[saved_id as usize].is_removed) else {
+                continue;
+            };
+            match saved.extended.cordons.get(&saved_id) {
+                Some(&cordon) => extended.cordons.insert(id.0, cordon),
+                None => extended.cordons.remove(&id.0),
+            };
+        }
         state.mark_closed_machines();
+        state.notice_all_gpu_only_machines();
+        state.keep_jobs_off_gpu_machines();
         state.share_ports(|_| true);
         state.enter_places()?;
         state.settle_on_machines(index);

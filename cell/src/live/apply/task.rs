@@ -370,7 +370,7 @@ impl State {
         {
             envelope.tasks.remove(&id);
         }
-        if self.queue.settings.discipline.is_some() && self.is_queued(id.job) {
+        if self.charges_runs_of(id.job) {
             let mut usage = std::mem::take(&mut Arc::make_mut(&mut self.queue).usage);
             self.add_run(&mut usage, id, self.now);
             Arc::make_mut(&mut self.queue).usage = usage;
@@ -464,6 +464,7 @@ impl State {
         let (uid, name) = (job.uid, job.name.clone());
         self.change_job(slot, |job| job.ended = Some((at, end)));
         self.dead.insert((at, uid));
+        self.forget_quick_failures(context, slot);
         if self.waits_for_quota(uid) {
             Arc::make_mut(&mut self.queue).held.remove(&uid);
         }

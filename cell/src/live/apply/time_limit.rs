@@ -6,13 +6,16 @@
 //! version 5 on, the leader names the tasks, by the run times that their machines measure.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::Context;
 use crate::borglet::{ExitCause, Incarnation, TaskKey};
-use crate::id::TaskId;
+use crate::id::{JobId, TaskId};
 use crate::live::{
-    AfterStop, DeathCause, JobRecord, Left, Phase, Place, State, TaskRecord, Timestamp, UNSET,
+    AfterStop, Capability, Change, DeathCause, Done, JobRecord, Left, Outcome, Phase, Place, State,
+    TaskRecord, Timestamp, UNSET, What, hash,
 };
+use crate::spec::{JobSpec, RestartPolicy, SpecError};
 
 impl JobRecord {
     /// Returns whether the leader has stopped this placement of a task at its time limit, and nobody has ended the task since.
@@ -44,6 +47,84 @@ impl State {
             });
             overdue.map(move |(position, _)| TaskId { job: slot, position })
         })
+    }
+
+    /// Returns when a running task will reach its time limit, by the times in the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time_limit_at(&self, id: TaskId) -> Option<Timestamp> {
+        let Phase::Running { started_at, .. } = self.record(id).phase else { return None };
+        let seconds = self.job_at(id.job).spec.run.time_limit_seconds?;
+        Some(started_at.unwrap_or(self.now).plus_ms(u64::from(seconds) * 1000))
+    }
+
+    /// Changes a job's time limit. Unlike an update, this makes no new version, and brings back no task that has ended.
+    pub(super) fn set_time_limit(
+        &mut self,
+        context: &mut Context,
+        user: Option<&str>,
+        name: &str,
+        seconds: u32,
+    ) -> Outcome {
+        let slot = self.check_change(user, name)?;
+        let kind = self.job_at(slot).kind;
+        let mut spec = JobSpec::clone(&self.job_at(slot).spec);
+        spec.run.time_limit_seconds = Some(seconds);
+        self.read(&spec, kind, None)?;
+        self.check_more_time(user, slot, &spec)?;
+        if !self.may_extend_time_limits(user) {
+            self.check_cell_limits(&spec, kind, Some(&self.job_at(slot).spec))?;
+        }
+
+        self.change_job(slot, |job| {
+            job.spec = Arc::new(spec);
+            // A rollback must not end the tasks that were given more time.
+            if let Some(previous) = &mut job.previous
+                && previous.run.time_limit_seconds.is_some()
+            {
+                Arc::make_mut(previous).run.time_limit_seconds = Some(seconds);
+            }
+            job.spec_hash = hash::of_specs(job);
+        });
+        context.change(Change::Job(slot));
+        let job = self.job_at(slot);
+        let how = format!("to a time limit of {seconds} s");
+        context.event(self.now, What::Scaled { job: job.name.clone(), version: job.version, how });
+        Ok(Done::Job { uid: job.uid, version: job.version })
+    }
+
+    fn may_extend_time_limits(&self, user: Option<&str>) -> bool {
+        self.rules >= 6 && user.is_some_and(|user| self.may(user, Capability::AnyJob))
+    }
+
+    /// Refuses to give more time to tasks that the batch queue has let in, because reservations and the order of the queue
+    /// rest on that time.
+    pub(super) fn check_more_time(
+        &self,
+        user: Option<&str>,
+        slot: JobId,
+        asked: &JobSpec,
+    ) -> Result<(), SpecError> {
+        let lasts = |spec: &JobSpec| {
+            let run = &spec.run;
+            let limit = run.time_limit_seconds.filter(|_| run.restart != RestartPolicy::Always);
+            limit.map_or(u64::MAX, |limit| u64::from(limit) + u64::from(run.grace_seconds))
+        };
+        let job = self.job_at(slot);
+        let is_refused = self.queue.settings.discipline.is_some()
+            && self.is_queued(slot)
+            && lasts(asked) > lasts(&job.spec)
+            && !self.may_extend_time_limits(user)
+            && job.tasks.iter().any(|task| task.phase.place().is_some());
+        if !is_refused {
+            return Ok(());
+        }
+        let problem = if self.rules >= 6 {
+            "under a queue discipline, only an administrator can give running tasks more time"
+        } else {
+            "under a queue discipline, running tasks get no more time"
+        };
+        Err(SpecError::new("run.time_limit_seconds", problem))
     }
 
     pub(super) fn stop_overdue_tasks(&mut self, context: &mut Context) {

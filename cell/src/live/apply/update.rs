@@ -17,7 +17,7 @@ use crate::live::home::keeps_data;
 use crate::live::outcome::{Change, Done, Outcome, Rejected, What};
 use crate::live::record::{AfterStop, DeathCause, Phase, Place, TaskRecord};
 use crate::live::{EvictCause, QueuePlace, State, Timestamp, hash};
-use crate::spec::{JobSpec, RestartPolicy, SpecError, task_limit};
+use crate::spec::{JobSpec, SpecError, task_limit};
 
 impl State {
     pub(super) fn update(
@@ -72,18 +72,7 @@ impl State {
             let problem = "an update cannot change it: submit another job";
             return Err(SpecError::new(*field, problem).into());
         }
-        // Reservations and the order of the batch queue rest on the time for which a task was let in.
-        let lasts = |it: &JobSpec| {
-            let limit =
-                it.run.time_limit_seconds.filter(|_| it.run.restart != RestartPolicy::Always);
-            limit.map_or(u64::MAX, |limit| u64::from(limit) + u64::from(it.run.grace_seconds))
-        };
-        let has_places = || self.job_at(slot).tasks.iter().any(|task| task.phase.place().is_some());
-        let is_planned = self.queue.settings.discipline.is_some() && self.is_queued(slot);
-        if is_planned && lasts(spec) > lasts(old) && has_places() {
-            let problem = "under a queue discipline, running tasks get no more time";
-            return Err(SpecError::new("run.time_limit_seconds", problem).into());
-        }
+        self.check_more_time(user, slot, spec)?;
         let (band, old_band) = (band_of(spec), band_of(old));
         if band.is_prod() != old_band.is_prod() {
             let problem = "an update cannot move a job into production or out of it";
@@ -166,6 +155,9 @@ impl State {
             job.spec_hash = hash::of_specs(job);
             job.version
         });
+        if is_restarted {
+            self.forget_quick_failures(context, slot);
+        }
         let taken = if spec.run.every_machine { self.taken(slot) } else { Vec::new() };
         // Before any task ends, or the job would end with the last one that has not ended yet.
         for position in 0..spec.count.min(old.count) {

@@ -19,8 +19,11 @@ use serde_json::Value;
 pub(super) use self::op::{ENVELOPE_OFFSET, needs_of_envelope};
 pub use self::op::{ExtendedOp, Migration};
 pub use self::settings::ExtendedSettings;
+use super::apply::{LostRun, Streaks};
 use super::closure::Closure;
+use super::cordon::Cordon;
 use super::{State, Timestamp};
+use crate::borglet::Incarnation;
 use crate::spec::SpecError;
 
 /// Settings by their names.
@@ -45,7 +48,7 @@ pub struct MigrationCounts {
 pub struct ExtendedStatus {
     /// Version of the rules that the cell has adopted.
     pub rules: u32,
-    /// All of [`ExtendedSettings`].
+    /// All of [`ExtendedSettings`], with the values that are in effect.
     pub settings: NamedSettings,
     /// The costs of migration.
     pub migration: MigrationCounts,
@@ -75,6 +78,21 @@ pub(crate) struct ExtendedRecord {
     /// The next job number at the time of each user's latest revocation.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub revoked_below: BTreeMap<String, u64>,
+    /// Whether the cell began under version 6 of the rules or later, and nobody has changed `silent_after_ms` since.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_new_silence_default: bool,
+    /// The drained machines that let tasks finish, by their ids.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub cordons: BTreeMap<u32, Cordon>,
+    /// The runs that silent machines may bring back.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub lost_runs: BTreeMap<Incarnation, LostRun>,
+    /// The machines on which the tasks of living jobs have failed quickly, by the jobs' numbers.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub quick_failures: BTreeMap<u64, Streaks>,
+    /// Whether the cell has ever had a machine that is kept for jobs with GPUs.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_gpu_only_machines: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -95,9 +113,11 @@ impl State {
     /// Returns what the status of the cell has no field for.
     #[must_use]
     pub fn extended_status(&self) -> ExtendedStatus {
+        let mut settings = self.extended.settings.clone();
+        settings.batch_silent_after_ms = self.batch_silent_after_ms();
         ExtendedStatus {
             rules: self.rules,
-            settings: self.extended.settings.by_name(),
+            settings: settings.by_name(),
             migration: self.extended.migration,
         }
     }

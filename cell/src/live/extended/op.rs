@@ -48,6 +48,25 @@ pub enum ExtendedOp {
     /// Publishes where a node of a batch script accepts job steps.
     #[doc(hidden)]
     OfferSteps(ScriptRun, StepEndpoint),
+    /// Gives a new cell the defaults that version 6 of the rules has brought.
+    #[doc(hidden)]
+    UseNewDefaults,
+    /// Takes a machine out of service, and lets its tasks finish.
+    #[doc(hidden)]
+    Cordon {
+        /// Name of the machine.
+        machine: String,
+        /// Time for which batch tasks may stay, while other tasks leave at once; `None`: all tasks stay until they end.
+        deadline_in_ms: Option<u64>,
+    },
+    /// Changes the time limit of a job, and nothing else.
+    #[doc(hidden)]
+    SetTimeLimit {
+        /// Name of the job.
+        job: String,
+        /// The new limit, which counts from each task's start.
+        seconds: u32,
+    },
 }
 
 /// Moves, and the task or the gang that starts in the room that they free.
@@ -75,6 +94,9 @@ impl ExtendedOp {
             Self::Recover { .. } => "recover",
             Self::Requeue(_) => "requeue",
             Self::OfferSteps(..) => "offer-steps",
+            Self::UseNewDefaults => "use-new-defaults",
+            Self::Cordon { .. } => "cordon",
+            Self::SetTimeLimit { .. } => "time-limit",
         }
     }
 
@@ -92,6 +114,7 @@ impl ExtendedOp {
             | Self::Recover { .. }
             | Self::Requeue(_)
             | Self::OfferSteps(..) => 5,
+            Self::UseNewDefaults | Self::Cordon { .. } | Self::SetTimeLimit { .. } => 6,
         }
     }
 
@@ -100,8 +123,10 @@ impl ExtendedOp {
     pub const fn needs(&self) -> Needs {
         match self {
             Self::Set(_) => Needs::Capability(Capability::Cell),
-            Self::Requeue(_) | Self::OfferSteps(..) => Needs::Nothing,
-            Self::Migrate(_)
+            Self::Cordon { .. } => Needs::Capability(Capability::Machines),
+            Self::Requeue(_) | Self::OfferSteps(..) | Self::SetTimeLimit { .. } => Needs::Nothing,
+            Self::UseNewDefaults
+            | Self::Migrate(_)
             | Self::Reassign(_)
             | Self::DescribeEnds(_)
             | Self::TimeOut(_)
@@ -114,7 +139,12 @@ impl ExtendedOp {
 pub(in crate::live) const ENVELOPE_OFFSET: u64 = u64::MAX;
 
 /// Permissions by the number of an envelope. Logs store that number, so new ones come last.
-const NEEDS: [Needs; 3] = [Needs::Master, Needs::Capability(Capability::Cell), Needs::Nothing];
+const NEEDS: [Needs; 4] = [
+    Needs::Master,
+    Needs::Capability(Capability::Cell),
+    Needs::Nothing,
+    Needs::Capability(Capability::Machines),
+];
 
 /// Returns the permission that an envelope names. [`Op::needs`] is a `const fn`, and cannot parse the bytes.
 #[expect(clippy::cast_possible_truncation, reason = "the number is an index of `NEEDS`")]

@@ -34,6 +34,9 @@ pub struct ExtendedSettings {
     pub gpu_shares: bool,
     /// Whether services below production wait in the batch queue, if that has a discipline.
     pub services_queue: bool,
+    /// Silence of a machine after which its batch tasks are replaced, up to a week; 0: the cell's default. A value below
+    /// `silent_after_ms` has the effect of that setting.
+    pub batch_silent_after_ms: u64,
 }
 
 impl Default for ExtendedSettings {
@@ -49,6 +52,7 @@ impl Default for ExtendedSettings {
             preemption_within_band: true,
             gpu_shares: true,
             services_queue: false,
+            batch_silent_after_ms: 0,
         }
     }
 }
@@ -65,7 +69,8 @@ impl ExtendedSettings {
 
     /// Returns the first version of the rules that has a setting. Until then, some replica would reject it.
     pub(super) fn rules_of(name: &str) -> Option<u32> {
-        Self::default().by_name().contains_key(name).then_some(4)
+        let rules = if name == "batch_silent_after_ms" { 6 } else { 4 };
+        Self::default().by_name().contains_key(name).then_some(rules)
     }
 
     /// Returns the highest priority of a user's jobs.
@@ -134,6 +139,7 @@ impl ExtendedSettings {
                 "preemption_within_band" => changed.preemption_within_band = truth()?,
                 "gpu_shares" => changed.gpu_shares = truth()?,
                 "services_queue" => changed.services_queue = truth()?,
+                "batch_silent_after_ms" => changed.batch_silent_after_ms = within(0, WEEK_MS)?,
                 _ => return Err(wrong("there is no such setting".to_owned())),
             }
         }
@@ -142,6 +148,7 @@ impl ExtendedSettings {
 }
 
 const YEAR_SECONDS: u32 = 365 * 86_400;
+const WEEK_MS: u64 = 7 * 86_400_000;
 
 /// The longest grace period and the longest time to drain that a job file can state, together.
 const GRACE_SECONDS_MAX: u32 = 7200;

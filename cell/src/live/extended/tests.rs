@@ -32,6 +32,7 @@ fn a_setting_needs_rules_4_and_leaves_the_others() {
     let mut all = json!(ExtendedSettings::default().by_name());
     all["migration_moves_per_hour"] = json!(7);
     all["migration_lost_ms_max"] = json!(5);
+    all["batch_silent_after_ms"] = json!(state.settings().silent_after_ms);
     assert_eq!(json!(state.extended_status().settings), all);
     for wrong in [json!(-1), json!(1.5), json!("7"), json!(null), json!(1_000_001)] {
         let changes = json!({ "migration_lost_ms_max": 6, "migration_moves_per_hour": wrong });

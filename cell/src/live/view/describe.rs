@@ -83,6 +83,9 @@ fn predicate(state: &State, event: &Event, fault: Option<CellFault>) -> String {
                 None => String::new(),
             };
             match step {
+                TaskStep::Scheduled if is_return(state, event) => {
+                    format!("found again{}: its run goes on", at("on"))
+                }
                 TaskStep::Scheduled => format!("scheduled{}", at("on")),
                 TaskStep::Chosen(choice) => {
                     format!("scheduled{} by {}: {}", at("on"), choice.by(), choice.reason())
@@ -114,6 +117,17 @@ fn predicate(state: &State, event: &Event, fault: Option<CellFault>) -> String {
              {pending_count} are pending again"
         ),
     }
+}
+
+/// Returns whether an event is about a placement that is older than the event, because a silent machine has brought the task
+/// back. Only the present and the latest run of each task are known.
+fn is_return(state: &State, event: &Event) -> bool {
+    let What::Task { task, incarnation: Some(incarnation), .. } = &event.what else { return false };
+    let Some(record) = state.task_id(*task).map(|id| state.record(id)) else { return false };
+    let present = record.phase.place().filter(|place| place.incarnation == *incarnation);
+    let ended = record.last_run().filter(|run| run.incarnation == *incarnation);
+    let placed_at = present.map(|place| place.since).or(ended.map(|run| run.placed_at));
+    placed_at.is_some_and(|placed_at| placed_at < event.at)
 }
 
 /// Returns a machine's name, even if it was removed.

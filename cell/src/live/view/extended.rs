@@ -9,10 +9,12 @@ use super::cause::Cause;
 use super::script::{ArrayIds, job_number};
 use crate::borglet::{ExitCause, Incarnation};
 use crate::constraint::Attributes;
-use crate::id::TaskId;
+use crate::id::{JobId, MachineId, TaskId};
 use crate::live::closure::Closure;
+use crate::live::cordon::CordonStatus;
+use crate::live::gpu_only::{GPU_ONLY_ATTRIBUTE, NAME_ATTRIBUTE};
 use crate::live::script::StepEndpoint;
-use crate::live::{DeathCause, Phase, State};
+use crate::live::{DeathCause, Phase, State, Timestamp};
 use crate::machine::Machine;
 
 /// The latest run of a task that has ended, as users see it.
@@ -56,21 +58,61 @@ pub struct ExtendedTaskStatus {
     pub step_endpoint: Option<StepEndpoint>,
 }
 
+/// Additions to the status of a job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ExtendedJobStatus {
+    /// Time at which the first of the running tasks reaches the job's time limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_limit_at: Option<Timestamp>,
+}
+
+/// The resources that the jobs on every machine take of one machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overhead {
+    /// CPU in milli-cores.
+    pub cpu_milli: u64,
+    /// RAM in bytes.
+    pub ram_bytes: u64,
+}
+
 /// Additions to the items of an [`Answer`], by the items' names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ExtendedAnswer {
     /// Additions to tasks.
     pub tasks: BTreeMap<String, ExtendedTaskStatus>,
+    /// Additions to jobs.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub jobs: BTreeMap<String, ExtendedJobStatus>,
     /// The machines that are closed or on trial.
     pub closures: BTreeMap<String, Closure>,
-    /// The attributes of machines that batch scripts can ask for: partitions, features and types.
+    /// The drained machines that let tasks finish.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub cordons: BTreeMap<String, CordonStatus>,
+    /// The attributes of machines that batch scripts can ask for: names, partitions, features and types.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, Attributes>,
+    /// What a job that asks for a whole machine has to leave.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub overheads: BTreeMap<String, Overhead>,
+}
+
+impl ExtendedAnswer {
+    /// Adds the additions to another page of the same list.
+    pub fn extend(&mut self, page: Self) {
+        let Self { tasks, jobs, closures, cordons, labels, overheads } = page;
+        self.tasks.extend(tasks);
+        self.jobs.extend(jobs);
+        self.closures.extend(closures);
+        self.cordons.extend(cordons);
+        self.labels.extend(labels);
+        self.overheads.extend(overheads);
+    }
 }
 
 fn is_label(attribute: &str) -> bool {
-    attribute == "partition"
+    ["partition", NAME_ATTRIBUTE, GPU_ONLY_ATTRIBUTE].contains(&attribute)
         || attribute.starts_with("partition/")
         || attribute.starts_with("feature/")
         || Machine::TYPE_ATTRIBUTES.contains(&attribute)
@@ -98,6 +140,27 @@ impl State {
             run_time_ms: run.ran_ms,
             peak_ram_bytes: run.peak_ram_bytes,
         })
+    }
+
+    /// Returns when the first of a job's running tasks reaches the job's time limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn next_time_limit_at(&self, slot: JobId) -> Option<Timestamp> {
+        let job = self.job_at(slot);
+        job.spec.run.time_limit_seconds.filter(|_| job.ended.is_none())?;
+        let ids = (0..).take(job.tasks.len()).map(|position| TaskId { job: slot, position });
+        ids.filter_map(|id| self.time_limit_at(id)).min()
+    }
+
+    fn overhead(&self, machine: MachineId) -> Overhead {
+        let mut overhead = Overhead::default();
+        for &(_, id) in self.machine_at(machine).tasks() {
+            if self.job_at(id.job).is_on_every_machine() {
+                overhead.cpu_milli += self.record(id).limit.cpu.0;
+                overhead.ram_bytes += self.record(id).limit.ram.0;
+            }
+        }
+        overhead
     }
 
     /// Returns the additions to an answer of this state.
@@ -128,6 +191,14 @@ impl State {
                     extended.tasks.insert(task.name.clone(), status);
                 }
             }
+        } else if let Answer::Jobs(page) = answer {
+            for job in &page.items {
+                let slot = self.slot_named(&job.name).ok();
+                let time_limit_at = slot.and_then(|slot| self.next_time_limit_at(slot));
+                if time_limit_at.is_some() {
+                    extended.jobs.insert(job.name.clone(), ExtendedJobStatus { time_limit_at });
+                }
+            }
         } else if let Answer::Machines(page) = answer {
             for machine in &page.items {
                 let Some(id) = self.machine(&machine.name) else { continue };
@@ -138,6 +209,13 @@ impl State {
                 }
                 if let Some(closure) = self.closure(id) {
                     extended.closures.insert(machine.name.clone(), closure.clone());
+                }
+                let overhead = self.overhead(id);
+                if overhead != Overhead::default() {
+                    extended.overheads.insert(machine.name.clone(), overhead);
+                }
+                if let Some(cordon) = self.cordon_status(id) {
+                    extended.cordons.insert(machine.name.clone(), cordon);
                 }
             }
         }

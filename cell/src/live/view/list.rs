@@ -322,8 +322,10 @@ impl State {
             return Vec::new();
         }
         let tasks = record.tasks().iter().map(|&(_, id)| id);
-        let jobs: BTreeSet<&str> =
-            tasks.filter(|&id| self.is_held(id)).map(|id| self.job_at(id.job).name()).collect();
+        let jobs: BTreeSet<&str> = tasks
+            .filter(|&id| self.is_held(id) && self.is_drained_off(id, self.now))
+            .map(|id| self.job_at(id.job).name())
+            .collect();
         jobs.into_iter().take(HELD_BY_COUNT_MAX).map(str::to_owned).collect()
     }
 

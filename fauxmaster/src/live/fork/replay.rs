@@ -333,7 +333,11 @@ impl<'a> Replay<'a> {
         reason = "only what machines and time do is repeated; the master's decisions are made afresh"
     )]
     fn translated(&self, op: &Op) -> Option<Op> {
-        if let Some(ExtendedOp::Close(changes)) = op.extended() {
+        let extended = op.extended();
+        if extended == Some(ExtendedOp::UseNewDefaults) {
+            return Some(op.clone());
+        }
+        if let Some(ExtendedOp::Close(changes)) = extended {
             let changes = changes.into_iter().filter_map(|change| {
                 let machine =
                     self.state().machine(self.machine_names.get(change.machine.index())?)?;

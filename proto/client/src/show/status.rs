@@ -1,6 +1,6 @@
 //! States of jobs, tasks and machines in words.
 
-use cell::internal::Closure;
+use cell::internal::{Closure, CordonStatus};
 use cell::live::view::{JobStatus, MachineStatus, PhaseCounts, PhaseKind, Room, TaskStatus, Why};
 use cell::live::{Health, JobEnd, Timestamp};
 
@@ -90,6 +90,7 @@ pub fn job_label(job: &JobStatus) -> Label {
         (None, None) if job.backing_off_count == job.counts.get(PhaseKind::Pending) => {
             Tone::Bad.label("backing off")
         }
+        (None, None) if placed(&job.counts) > 0 => Tone::Waits.label("partly running"),
         (None, None) => Tone::Waits.label("pending"),
     }
 }
@@ -132,21 +133,49 @@ pub fn remarks(task: &TaskStatus, job: &JobStatus, now: Timestamp) -> String {
     remarks.join("; ")
 }
 
-/// Describes the state of a machine in a few words, with the reason for a closure.
-pub fn machine_state(machine: &MachineStatus, closure: Option<&Closure>, now: Timestamp) -> String {
-    match closure {
-        Some(closure) if machine.health == Health::Up && !machine.is_drained => closure.text(),
-        _ => machine_label(machine, closure, now).text,
+/// Describes the state of a machine in a few words, with the reason for a closure and the end of a cordon.
+pub fn machine_state(
+    machine: &MachineStatus,
+    closure: Option<&Closure>,
+    cordon: Option<&CordonStatus>,
+    now: Timestamp,
+) -> String {
+    let label = machine_label(machine, closure, cordon, now).text;
+    match (closure, cordon) {
+        (_, Some(_)) if machine.health != Health::Up => format!("{label}, cordoned"),
+        _ if machine.health != Health::Up => label,
+        (_, Some(cordon)) if machine.task_count > 0 => {
+            format!("{label}, {}", emptying(cordon, now))
+        }
+        (Some(closure), _) if !machine.is_drained => closure.text(),
+        _ => label,
+    }
+}
+
+/// Says when a cordoned machine will be empty: `empty in 3 h at the latest`.
+pub fn emptying(cordon: &CordonStatus, now: Timestamp) -> String {
+    match cordon.empty_at {
+        Some(at) if at > now => format!("empty {} at the latest", show::until(at, now)),
+        Some(_) => "almost empty".to_owned(),
+        None => "waiting for a task without a time limit".to_owned(),
     }
 }
 
 /// Returns the state of a machine as a label, without the reason for a closure.
-pub fn machine_label(machine: &MachineStatus, closure: Option<&Closure>, now: Timestamp) -> Label {
+pub fn machine_label(
+    machine: &MachineStatus,
+    closure: Option<&Closure>,
+    cordon: Option<&CordonStatus>,
+    now: Timestamp,
+) -> Label {
     match (machine.health, machine.is_drained) {
         (Health::Down { since }, _) => {
             Tone::Bad.label(format!("down for {}", show::since(since, now)))
         }
         (Health::Unknown, _) => Tone::Waits.label("not heard yet"),
+        (Health::Up, true) if cordon.is_some_and(|cordon| cordon.deadline.is_none()) => {
+            if machine.task_count > 0 { Tone::Waits } else { Tone::Over }.label("cordoned")
+        }
         (Health::Up, true) if !machine.held_by.is_empty() => {
             let jobs = machine.held_by.join(", ");
             Tone::Waits.label(format!("draining, held by max_disrupted of {jobs}"))

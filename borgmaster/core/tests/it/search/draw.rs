@@ -79,6 +79,7 @@ impl Draw {
         let mut extended = spec.run.extended();
         extended.working_directory = Some("/work".to_owned());
         extended.script = Some(ScriptSpec {
+            exclusive: false,
             runs_on: self.of(&[ScriptOn::First, ScriptOn::Each]),
             process_count: 4,
             array_size: self.rarely(3, &[2]),
