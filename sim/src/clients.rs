@@ -2,7 +2,7 @@
 //! and repeats the request under the same number until it is answered.
 
 use borgmaster_replica::replica::Answer;
-use cell::live::{Done, Op, Rejected, ReleaseStep, Request};
+use cell::live::{Done, ExtendedOp, Op, Rejected, ReleaseStep, Request};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -141,7 +141,11 @@ impl Client {
                 }
                 Some(Op::Submit { spec: Box::new(spec), is_alloc_set })
             }
-            35..=49 => {
+            35 => {
+                let seconds = self.random.random_range(5..60);
+                Some(ExtendedOp::SetTimeLimit { job: name, seconds }.into())
+            }
+            36..=49 => {
                 let spec = tasks::spec(&mut self.random, &name, self.user);
                 Some(Op::Update { spec: Box::new(spec) })
             }
@@ -168,7 +172,11 @@ impl Client {
                 Some(Op::Kill { job: name, indexes })
             }
             72..=76 if is_admin => Some(tasks::quota(&mut self.random)),
-            77..=79 if is_admin => Some(Op::Drain { machine }),
+            77..=79 if is_admin => Some(match self.random.random_range(0..3) {
+                0 => Op::Drain { machine },
+                1 => ExtendedOp::Cordon { machine, deadline_in_ms: None }.into(),
+                _ => ExtendedOp::Cordon { machine, deadline_in_ms: Some(20_000) }.into(),
+            }),
             80..=85 if is_admin => Some(Op::Repair { machine }),
             86..=88 if is_admin => Some(Op::SetCapabilities {
                 user: "bob".to_owned(),

@@ -122,6 +122,9 @@ pub(crate) fn op_row(op: &Op) -> &'static str {
         Some(ExtendedOp::DescribeEnds(_)) => return "op observe",
         Some(ExtendedOp::TimeOut(_)) => return "op evict",
         Some(ExtendedOp::Close(_)) => return "op health",
+        Some(ExtendedOp::Cordon { .. }) => return "op drain",
+        Some(ExtendedOp::SetTimeLimit { .. }) => return "op update",
+        Some(ExtendedOp::UseNewDefaults) => return "op adopt",
         Some(_) => return "op configure",
         None => {}
     }

@@ -66,13 +66,13 @@ impl Machines {
         Ok(actions)
     }
 
-    /// Advances a machine to the present time, and returns the number of its borglet's actions.
-    pub(crate) fn advance(&mut self, now: u64, machine: u32) -> Result<usize, String> {
+    /// Advances a machine to the present time, and returns its borglet's actions.
+    pub(crate) fn advance(&mut self, now: u64, machine: u32) -> Result<Vec<Action>, String> {
         let seed = self.seed;
         let borglet = &mut self.borglets[machine as usize];
         let actions = borglet.advance(now, &|task| behaviour::of(seed, task));
         self.check(machine, &actions)?;
-        Ok(actions.len())
+        Ok(actions)
     }
 
     fn check(&mut self, machine: u32, actions: &[Action]) -> Result<(), String> {

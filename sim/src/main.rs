@@ -102,6 +102,8 @@ fn main() -> ExitCode {
             "placed": total.placed_count,
             "restored": total.restored_count,
             "migrated": total.migrated_count,
+            "discarded_ms": total.discarded_ms,
+            "returned": total.returned_count,
             "busy": total.busy_count,
             "forbidden": total.forbidden_count,
             "digest": format!("{:016x}", total.digest),
@@ -150,6 +152,10 @@ fn add(total: &mut Summary, one: &Summary) {
     total.migrated_count += one.migrated_count;
     total.busy_count += one.busy_count;
     total.forbidden_count += one.forbidden_count;
+    total.returned_count += one.returned_count;
+    for (cause, ms) in &one.discarded_ms {
+        *total.discarded_ms.entry(cause).or_default() += ms;
+    }
     for (fault, count) in &one.faults {
         *total.faults.entry(*fault).or_default() += count;
     }
@@ -186,6 +192,11 @@ fn report(seeds: &[u64], total: &Summary, coverage: &Coverage, fewest: (u64, u64
     for (op, count) in &total.ops {
         println!("  {op:<30} {count}");
     }
+    println!("\ndiscarded batch work in task-seconds, by cause:");
+    for (cause, ms) in &total.discarded_ms {
+        println!("  {cause:<30} {}", ms / 1000);
+    }
+    println!("{} runs came back with a silent machine", total.returned_count);
     let (table, empty) = coverage.table();
     println!("\ncoverage (how often each row was struck by each fault):\n{table}");
     for cell in empty {

@@ -92,6 +92,7 @@ impl Master {
             seed,
             scheduler_count: 1 + u32::from(seed.is_multiple_of(3)),
             rules_max: self.rules_max(seed).min(mutations.rules_max()),
+            is_founder: true,
             ..borgmaster_core::Config::default()
         };
         if seed.is_multiple_of(2) {
@@ -131,14 +132,15 @@ pub struct Mutations {
     state: std::collections::BTreeSet<cell::live::Mutation>,
     #[cfg(debug_assertions)]
     skips_term_check: bool,
-    /// Whether all replicas keep to version 4 of the rules, under which faults of the cell end jobs.
-    keeps_rules_4: bool,
+    /// An older version of the rules that all replicas keep to. Under version 4, faults of the cell end jobs, and under
+    /// version 5, a short silence discards batch work.
+    kept_rules: Option<u32>,
 }
 
 impl Mutations {
     /// The names of all known bugs.
     #[cfg(debug_assertions)]
-    pub const NAMES: [&'static str; 14] = [
+    pub const NAMES: [&'static str; 15] = [
         "ignore-fsync",
         "skip-term-check",
         "apply-twice",
@@ -153,11 +155,12 @@ impl Mutations {
         "share-sessions",
         "split-gangs",
         "keep-rules-4",
+        "keep-rules-5",
     ];
 
     /// Returns the newest version of the rules that the cell can adopt.
-    pub(crate) const fn rules_max(&self) -> u32 {
-        if self.keeps_rules_4 { 4 } else { RULES_NEWEST }
+    pub(crate) fn rules_max(&self) -> u32 {
+        self.kept_rules.unwrap_or(RULES_NEWEST)
     }
 
     /// Returns the bug of this name; `None` if the name is unknown.
@@ -167,7 +170,8 @@ impl Mutations {
         let mut mutations = Self::default();
         let _is_new = match name {
             "skip-term-check" => std::mem::replace(&mut mutations.skips_term_check, true),
-            "keep-rules-4" => std::mem::replace(&mut mutations.keeps_rules_4, true),
+            "keep-rules-4" => mutations.kept_rules.replace(4).is_none(),
+            "keep-rules-5" => mutations.kept_rules.replace(5).is_none(),
             "ignore-fsync" => mutations.node.insert(node::Mutation::IgnoreFsync),
             "apply-twice" => mutations.state.insert(cell::live::Mutation::ApplyTwice),
             "forget-quota-on-update" => {

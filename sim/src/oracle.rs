@@ -11,6 +11,7 @@ use cell::live::{Applied, Entry, Event, Op, Rejected, State, TaskStep, What};
 use crate::coverage::op_name;
 use crate::history::History;
 use crate::invariant::agreement::Agreement;
+use crate::invariant::discarded_work::DiscardedWork;
 use crate::invariant::{self, Invariant, Step, Totals};
 use crate::masters::Mutations;
 
@@ -20,6 +21,7 @@ pub(crate) struct Oracle {
     invariants: Vec<Box<dyn Invariant>>,
     agreement: Agreement,
     pub history: History,
+    pub work: DiscardedWork,
     /// Number of applications of each kind of operation.
     pub ops: BTreeMap<&'static str, u64>,
     /// Number of restores of the cell.
@@ -48,6 +50,7 @@ impl Oracle {
             invariants: invariant::all(mutations),
             agreement: Agreement::default(),
             history: History::default(),
+            work: DiscardedWork::new(mutations.rules_max()),
             ops: BTreeMap::new(),
             restored_count: 0,
             placed_count: 0,
@@ -150,6 +153,7 @@ impl Oracle {
             u64::from(self.state.closures().any(|(_, closure)| !closure.users.is_empty()));
         self.agreement.first(index, self.state.hash());
         let step = Step { index, entry, applied: &applied, before: &before, state: &self.state };
+        self.work.follow(&step);
         for invariant in &mut self.invariants {
             if let Err(how) = invariant.check(&step) {
                 return Err(format!("{}: at entry {index}: {how}", invariant.name()));

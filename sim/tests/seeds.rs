@@ -49,6 +49,7 @@ fn invariants_hold_for_200_seeds_and_they_meet_everything() {
         summaries.iter().any(|summary| summary.has_closed_machine),
         "no seed closed a broken machine"
     );
+    assert!(summaries.iter().any(|summary| summary.returned_count > 0), "no lost run came back");
     let busy: u64 = summaries.iter().map(|summary| summary.busy_count).sum();
     assert!(busy > 0, "no flood was too much for a replica");
     let (_, empty) = coverage.table();
@@ -89,6 +90,7 @@ fn each_known_bug_is_found_by_the_check_that_is_meant_for_it() {
         ("share-sessions", 1, "used session"),
         ("split-gangs", 1, "no gang is placed in part"),
         ("keep-rules-4", 1, "a fault of the cell ends no job"),
+        ("keep-rules-5", 9, "short faults discard no batch work"),
     ];
     assert_eq!(checks.map(|(name, ..)| name), sim::Mutations::NAMES);
     for (name, likely, words) in checks {

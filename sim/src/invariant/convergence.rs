@@ -51,6 +51,8 @@ pub fn missing(
         .filter(|key| state.is_eligible(*key, now.max(state.now())))
         .filter_map(|key| state.task_id(key))
         .filter(|id| !state.is_queued(id.job))
+        // The pass below would not know which machines such a job avoids.
+        .filter(|id| state.failing_machines(id.job).next().is_none())
         .collect();
     let policy =
         Policy::by_name(&state.settings().policy).expect("the master has checked the name");

@@ -1,10 +1,10 @@
 //! A task has at most one placement: a task is placed only while it has no place, and the numbers
-//! of placements increase.
+//! of placements increase. Only a placement that was lost with its machine may come back.
 
 use std::collections::BTreeMap;
 
 use cell::borglet::{Incarnation, TaskKey};
-use cell::live::{State, TaskStep, What};
+use cell::live::{EvictCause, State, TaskStep, What};
 
 use super::{Invariant, Step};
 
@@ -13,6 +13,8 @@ use super::{Invariant, Step};
 pub struct OnePlacement {
     placed: BTreeMap<TaskKey, Incarnation>,
     last: Option<Incarnation>,
+    /// The placements that were lost with their machines, until their tasks start elsewhere.
+    lost: BTreeMap<TaskKey, Incarnation>,
 }
 
 impl OnePlacement {
@@ -53,18 +55,24 @@ impl Invariant for OnePlacement {
             let What::Task { job, task, incarnation, step: what, .. } = &event.what else {
                 continue;
             };
+            if *what == TaskStep::Started {
+                self.lost.remove(task);
+            } else if *what == TaskStep::Evicted(EvictCause::MachineLost) {
+                self.lost.extend(incarnation.map(|incarnation| (*task, incarnation)));
+            }
             match what {
                 TaskStep::Scheduled | TaskStep::Chosen(_) => {
                     let Some(incarnation) = *incarnation else {
                         return Err(format!("{job}/{} was placed without a number", task.index));
                     };
-                    if self.last.is_some_and(|last| incarnation <= last) {
+                    let is_back = self.lost.get(task) == Some(&incarnation);
+                    if !is_back && self.last.is_some_and(|last| incarnation <= last) {
                         return Err(format!(
                             "placement {incarnation:?} was made after {:?}",
                             self.last
                         ));
                     }
-                    self.last = Some(incarnation);
+                    self.last = self.last.max(Some(incarnation));
                     if let Some(other) = self.placed.insert(*task, incarnation) {
                         return Err(format!(
                             "{job}/{} was placed as {incarnation:?}, but still had the placement \

@@ -5,6 +5,7 @@ pub mod agreement;
 pub mod belonging;
 pub mod capacity;
 pub mod convergence;
+pub(crate) mod discarded_work;
 pub mod disruption;
 pub mod eviction_rate;
 pub mod fencing;

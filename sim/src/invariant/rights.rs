@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::live::{
-    Capability, Done, Entry, Member, MemberChange, Op, Rejected, ReleaseStep, Request, State,
+    Capability, Done, Entry, ExtendedOp, Member, MemberChange, Op, Rejected, ReleaseStep, Request,
+    State,
 };
 
 use super::{Invariant, Step};
@@ -36,7 +37,13 @@ fn is_allowed(state: &State, user: &str, op: &Op) -> Option<bool> {
     let may_act_for = |owner: &str| owner == user || has(Capability::AnyJob);
     let may_change = |job: &str| state.job(job).map(|job| may_act_for(&job.spec.user));
     if let Some(op) = op.extended() {
-        return Some(matches!(op, cell::live::ExtendedOp::Set(_)) && has(Capability::Cell));
+        return if let ExtendedOp::SetTimeLimit { job, .. } = &op {
+            may_change(job)
+        } else if let ExtendedOp::Cordon { .. } = op {
+            Some(has(Capability::Machines))
+        } else {
+            Some(matches!(op, ExtendedOp::Set(_)) && has(Capability::Cell))
+        };
     }
     match op {
         Op::OpenSession | Op::Members(MemberChange::Admit { .. }) => None,

@@ -45,6 +45,7 @@ impl World {
             self.record_done(Place::Machine(machine), row);
         }
         let actions = self.machines.input(self.now, machine, input)?;
+        self.count_work(machine, &actions)?;
         self.note_actions(machine, &actions);
         let id = MachineId(machine);
         for what in actions.into_iter().filter_map(Action::answer) {
@@ -91,8 +92,28 @@ impl World {
         }
         self.wakes[machine as usize] = None;
         self.record_done(Place::Machine(machine), "timer borglet");
-        self.machines.advance(self.now, machine)?;
+        let actions = self.machines.advance(self.now, machine)?;
+        self.count_work(machine, &actions)?;
         self.settle_wake(machine);
+        Ok(())
+    }
+
+    /// Tells the oracle which programs a borglet has started and stopped.
+    fn count_work(&mut self, machine: u32, actions: &[Action]) -> Result<(), String> {
+        let Oracle { work, state, .. } = &mut self.oracle;
+        for action in actions {
+            if let Action::Start(task) = action
+                && self.machines.borglets[machine as usize]
+                    .machine()
+                    .runs_program_of(task.incarnation)
+            {
+                work.started(self.now, MachineId(machine), task);
+            } else if let Action::Adjust(task) = action {
+                work.adjusted(task);
+            } else if let Action::Terminate(incarnation) = action {
+                work.stopped(self.now, state, *incarnation)?;
+            }
+        }
         Ok(())
     }
 

@@ -95,6 +95,10 @@ pub struct Summary {
     pub restored_count: u64,
     /// Number of tasks that migration moved.
     pub migrated_count: u64,
+    /// Run time of the batch tasks that borglets stopped, in milliseconds, by cause.
+    pub discarded_ms: BTreeMap<&'static str, u64>,
+    /// Number of runs that were given up on a silent machine, and came back with it.
+    pub returned_count: u64,
     /// Whether a machine was closed because starts had failed there.
     pub has_closed_machine: bool,
     /// Number of requests that replicas refused because there were too many.
@@ -254,6 +258,8 @@ pub fn run(options: &Options) -> Result<Summary, Failure> {
             summary.restored_count = world.oracle.restored_count;
             summary.has_closed_machine = world.oracle.closed_count > 0;
             summary.migrated_count = world.oracle.state.extended_status().migration.move_count;
+            summary.discarded_ms = std::mem::take(&mut world.oracle.work.discarded_ms);
+            summary.returned_count = world.oracle.work.returned_count;
             summary.forbidden_count = world.oracle.forbidden_count;
             summary.ops = std::mem::take(&mut world.oracle.ops);
             summary.trace = world.trace.take_text();
