@@ -225,6 +225,11 @@ pub(crate) struct RunArgs {
     /// Interval between samples of each task's usage, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(100..=60_000))]
     pub sample_ms: u64,
+    /// Time after which a start that hangs counts as failed, in seconds
+    ///
+    /// The task then tries another machine. Packages and images have time limits of their own.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub start_timeout_seconds: u64,
     /// Number of containers to prepare in advance, for faster task starts
     ///
     /// Each spare container uses two processes.

@@ -2,10 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use rustix::fs::{StatVfs, StatVfsMountFlags};
+
 use crate::disk::used;
+use crate::machine::Host;
+use crate::retention::Retention;
 
 /// A disk is full with fewer free bytes or inodes than these. Our choice.
 const FULL_BYTES: u64 = 64 << 20;
@@ -24,17 +28,63 @@ pub(crate) enum Space {
 impl Space {
     pub(crate) fn of(folder: &Path) -> Self {
         let Ok(disk) = rustix::fs::statvfs(folder) else { return Self::Enough };
-        let needed = FULL_BYTES.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 20);
-        // Some file systems have no fixed number of inodes, and report none.
-        let lacks_inodes = disk.f_files > 0 && disk.f_favail < FULL_INODE_COUNT;
-        match disk.f_bavail.saturating_mul(disk.f_frsize) {
-            _ if lacks_inodes || disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY) => {
-                Self::Full
-            }
-            free if free < needed => Self::Full,
-            free if free < 2 * needed => Self::Scarce,
-            _ => Self::Enough,
+        match Shortage::of(&disk) {
+            _ if is_read_only(&disk) => Self::Full,
+            Shortage { full_bytes: 1.., .. } | Shortage { inode_count: 1.., .. } => Self::Full,
+            Shortage { scarce_bytes: 1.., .. } => Self::Scarce,
+            Shortage { .. } => Self::Enough,
         }
+    }
+}
+
+fn is_read_only(disk: &StatVfs) -> bool {
+    disk.f_flag.contains(StatVfsMountFlags::RDONLY)
+}
+
+/// What has to be freed on a disk.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Shortage {
+    /// Bytes until the disk is no longer full.
+    pub full_bytes: u64,
+    /// Bytes until its space is no longer scarce.
+    pub scarce_bytes: u64,
+    pub inode_count: u64,
+}
+
+impl Shortage {
+    fn of(disk: &StatVfs) -> Self {
+        let needed = FULL_BYTES.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 20);
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        Self {
+            full_bytes: needed.saturating_sub(free),
+            scarce_bytes: (2 * needed).saturating_sub(free),
+            // Some file systems have no fixed number of inodes, and report none.
+            inode_count: if disk.f_files > 0 {
+                FULL_INODE_COUNT.saturating_sub(disk.f_favail)
+            } else {
+                0
+            },
+        }
+    }
+}
+
+impl Host {
+    pub(crate) fn retention(&self) -> MutexGuard<'_, Retention> {
+        self.retention.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Measures the room on the borglet's disk. If there is too little, the logs of ended tasks give way first. May block.
+    pub(crate) fn measure_space(&self) -> Space {
+        let tasks = self.folder.tasks();
+        if self.last_full.measure(&tasks) == Space::Enough {
+            return Space::Enough;
+        }
+        if let Some(disk) = rustix::fs::statvfs(&tasks).ok().filter(|disk| !is_read_only(disk))
+            && let Err(error) = self.retention().give_way(&self.folder, Shortage::of(&disk))
+        {
+            tracing::warn!(%error, "cannot delete logs to make room on the disk");
+        }
+        Space::of(&tasks)
     }
 }
 

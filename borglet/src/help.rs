@@ -18,7 +18,7 @@ const OPTIONS: &[Group] = &[
     Group {
         heading: "Running tasks",
         common: "run-as-owner allow-user-namespaces",
-        other: "cgroups cgroup-parent uids secrets hide spares init oci-runtime cri",
+        other: "cgroups cgroup-parent uids secrets hide start-timeout-seconds spares init oci-runtime cri",
     },
     Group {
         heading: "Network of tasks",

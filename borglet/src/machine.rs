@@ -107,7 +107,11 @@ pub(crate) struct Host {
     pub init: PathBuf,
     pub spares: Spares,
     /// Limits how many containers are set up at the same time.
-    pub setups: tokio::sync::Semaphore,
+    pub setups: crate::setups::Setups,
+    pub hidden: crate::hidden::Hidden,
+    /// Time after which a start counts as failed.
+    pub start_timeout: Duration,
+    pub retention: std::sync::Mutex<crate::retention::Retention>,
     pub metrics: Metrics,
     pub last_full: LastFull,
 }
@@ -618,7 +622,7 @@ impl Machine {
         let events = self.events.clone();
         let host = Arc::clone(&self.host);
         spawn_blocking(move || {
-            let _ = events.send(Event::Space(host.last_full.measure(&host.folder.tasks())));
+            let _ = events.send(Event::Space(host.measure_space()));
             let samples = groups.into_iter().filter_map(|(incarnation, group)| {
                 // A task that has just ended has no control group any more.
                 group.sample().ok().map(|sample| (incarnation, sample))

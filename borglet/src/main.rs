@@ -15,6 +15,8 @@
 //! - `journal`: the part of that state that survives a crash of the machine: the highest fence and
 //!   the records of tasks, one synced write for each entry. A task's record is on disk before its
 //!   program starts.
+//! - `own_thread`: runs work that may hang for ever.
+//! - `setups`: limits how many containers are set up at the same time.
 //! - `retention`: deletes the logs of ended tasks.
 //! - `grants`: ports and CPUs that tasks have to themselves. `gpus`: their devices.
 //! - `users`: the Unix user of each owner, and reading files with an owner's permissions.
@@ -66,6 +68,7 @@ mod members;
 mod metrics;
 mod names;
 mod oom;
+mod own_thread;
 mod packages;
 mod probe;
 mod pty;
@@ -74,6 +77,7 @@ mod retention;
 mod script;
 mod secrets;
 mod service;
+mod setups;
 mod task_lifecycle;
 mod users;
 
@@ -81,12 +85,13 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use callers::{Door, Fair, Incoming, Listener};
 use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE, TASK_ADDRESS_ATTRIBUTE};
+use cell::internal::NAME_ATTRIBUTE;
 use cell::quantity::Scalar;
 use cell::spec::MachineSpec;
 use cell::{Bytes, MilliCpu};
@@ -95,7 +100,7 @@ use proto::limits::MESSAGE_BYTES_MAX;
 use proto::wire::borglet_server::BorgletServer;
 use proto::wire::node_server::NodeServer;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tonic::service::interceptor::InterceptedService;
 
@@ -118,10 +123,6 @@ use crate::users::Users;
 
 /// Exit code for bad input, such as a wrong option.
 const BAD_INPUT: u8 = 2;
-
-/// Maximum number of containers that are set up at the same time. Setting up is mostly work of the
-/// kernel, and more at once would slow down the tasks that run.
-const SETUP_COUNT_MAX: usize = 4;
 
 /// Interval between two searches for expired logs.
 const LOGS_EVERY: Duration = Duration::from_secs(60);
@@ -239,13 +240,14 @@ async fn serve(
         Some(config) => Some(config.bind().await.context("--metrics")?),
         None => None,
     };
+    let hidden = Hidden::new(&args, &place.data, Arc::clone(&members.trust));
     let settings = Settings {
         init: init.clone(),
         launcher: Arc::new(script::Launcher::new(&place.data)?),
         oci_runtime: args.oci_runtime.clone().or_else(|| in_path(&["runc", "crun"])),
         log_bytes_max: args.log_size.0,
         log_file_count: args.log_files,
-        hidden: Some(Hidden::new(&args, &place.data, Arc::clone(&members.trust))),
+        hidden: Some(hidden.clone()),
         uids: Some(args.uids.clone()),
         user_namespaces: args.user_namespaces(),
     };
@@ -291,7 +293,13 @@ async fn serve(
         capacity,
         sample_every: args.sample_every(),
         init,
-        setups: Semaphore::new(SETUP_COUNT_MAX),
+        hidden,
+        setups: setups::Setups::new(),
+        start_timeout: Duration::from_secs(args.start_timeout_seconds),
+        retention: Mutex::new(Retention::new(
+            Duration::from_secs(args.log_keep_seconds),
+            args.log_keep_size.0,
+        )),
         folder,
         metrics: metrics::Metrics::default(),
     };
@@ -324,22 +332,20 @@ async fn serve(
             Arc::clone(&trust),
         ));
     }
-    let keep = Duration::from_secs(args.log_keep_seconds);
-    tokio::spawn(drop_old_logs(Arc::clone(&host), Retention::new(keep, args.log_keep_size.0)));
+    tokio::spawn(drop_old_logs(Arc::clone(&host)));
     tokio::spawn(keep_spares(Arc::clone(&host)));
     if !masters.is_empty() {
         let task_address = task_address(&args, &address).await;
         let spec = MachineSpec {
-            name,
+            name: name.clone(),
             count: None,
             cpu: MilliCpu(capacity.cpu_milli),
             ram: Bytes(capacity.ram_bytes),
             disk: args.disk,
             gpus: capacity.gpu_count.into(),
-            attributes: args
-                .attribute
-                .iter()
-                .cloned()
+            attributes: [(NAME_ATTRIBUTE.to_owned(), name)]
+                .into_iter()
+                .chain(args.attribute.iter().cloned())
                 .chain([(FORMAT_ATTRIBUTE.to_owned(), FORMAT.to_string())])
                 .chain(task_address.map(|ip| (TASK_ADDRESS_ATTRIBUTE.to_owned(), ip.to_string())))
                 .map(|(name, value)| (name, Scalar(value)))
@@ -406,10 +412,11 @@ async fn task_address(args: &RunArgs, address: &str) -> Option<IpAddr> {
 /// already queued come first.
 async fn keep_spares(host: Arc<Host>) {
     loop {
-        let Ok(permit) = host.setups.acquire().await else { return };
         let own = Arc::clone(&host);
-        let made = spawn_blocking(move || own.spares.refill(&own.init, &own.hierarchy)).await;
-        drop(permit);
+        let refill =
+            async { spawn_blocking(move || own.spares.refill(&own.init, &own.hierarchy)).await };
+        // No user has an empty name.
+        let made = host.setups.in_turn("", refill).await;
         match made {
             Ok(Ok(true)) => {}
             Ok(Ok(false)) => {
@@ -429,18 +436,13 @@ async fn keep_spares(host: Arc<Host>) {
     }
 }
 
-async fn drop_old_logs(host: Arc<Host>, mut retention: Retention) {
+async fn drop_old_logs(host: Arc<Host>) {
     let mut ticks = tokio::time::interval(LOGS_EVERY);
     loop {
         ticks.tick().await;
         let host = Arc::clone(&host);
-        let swept = spawn_blocking(move || {
-            if let Err(error) = retention.sweep(&host.folder) {
-                tracing::warn!(%error, "cannot delete old logs");
-            }
-            retention
-        });
-        let Ok(swept) = swept.await else { return };
-        retention = swept;
+        if let Ok(Err(error)) = spawn_blocking(move || host.retention().sweep(&host.folder)).await {
+            tracing::warn!(%error, "cannot delete old logs");
+        }
     }
 }

@@ -19,8 +19,8 @@ use cell::borglet::WantedTask;
 use cell::container::PackageSpec;
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, watch};
-use tokio::task::spawn_blocking;
 
+use crate::own_thread::on_own_thread;
 use crate::users::Reader;
 
 /// The packages of a machine.
@@ -88,7 +88,7 @@ impl Packages {
                 (PathBuf::from(&package.from), place.clone(), package.name_in_cell(name));
             let subject = format!("package {name:?}");
             let (kept, reader) = (known.clone(), reader.clone());
-            let unpacked = spawn_blocking(move || {
+            let unpacked = on_own_thread(move || {
                 unpack(&from, &to, &hash, &kept, &reader)?;
                 anyhow::Ok(fs::write(mark, "")?)
             });

@@ -1,4 +1,4 @@
-//! Deletes the logs of ended tasks: after some time, and sooner if they are too many or too large.
+//! Deletes the logs of ended tasks: after some time, and sooner if they are too many or too large, or the disk is full.
 //!
 //! Room is made at the cost of the user who has the most, so that nobody pushes the logs of others out.
 
@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use cell::borglet::Incarnation;
 
 use crate::folder::Folder;
+use crate::full_disk::Shortage;
 
 /// Maximum number of ended tasks whose logs are kept. A search for a task's logs may read all their records.
 const COUNT_MAX: u64 = 5_000;
@@ -34,6 +35,24 @@ impl Retention {
 
     /// Deletes the logs that are due.
     pub(crate) fn sweep(&mut self, folder: &Folder) -> anyhow::Result<()> {
+        self.look(folder)?;
+        remove(folder, self.due(SystemTime::now()))
+    }
+
+    /// Deletes as many logs as a disk that is short of room needs.
+    pub(crate) fn give_way(&mut self, folder: &Folder, shortage: Shortage) -> anyhow::Result<()> {
+        self.look(folder)?;
+        let due = self.due_for(shortage);
+        if !due.is_empty() {
+            tracing::warn!(
+                task_count = due.len(),
+                "the disk of the data folder is almost full: deleting the oldest logs of ended tasks"
+            );
+        }
+        remove(folder, due)
+    }
+
+    fn look(&mut self, folder: &Folder) -> anyhow::Result<()> {
         let present: BTreeSet<Incarnation> = folder.ended_tasks()?.into_iter().collect();
         self.known.retain(|incarnation, _| present.contains(incarnation));
         for incarnation in present {
@@ -48,8 +67,26 @@ impl Retention {
                 }
             });
         }
-        let due = self.due(SystemTime::now());
-        due.into_iter().try_for_each(|it| crate::folder::remove(&folder.ended(it)))
+        Ok(())
+    }
+
+    /// Returns the logs to delete in a shortage. If other files have filled the disk, losing all logs would not help, and
+    /// they are what shows why tasks have failed.
+    fn due_for(&self, shortage: Shortage) -> Vec<Incarnation> {
+        let mut due = BTreeSet::new();
+        let bytes: u64 = self.known.values().map(|logs| logs.bytes).sum();
+        let helps = bytes >= shortage.scarce_bytes || (1..=bytes).contains(&shortage.full_bytes);
+        if helps {
+            self.make_room(&mut due, bytes.saturating_sub(shortage.scarce_bytes), |logs| {
+                logs.bytes
+            });
+        }
+        self.make_room(
+            &mut due,
+            (self.known.len() as u64).saturating_sub(shortage.inode_count),
+            |_| 1,
+        );
+        due.into_iter().collect()
     }
 
     fn due(&self, now: SystemTime) -> Vec<Incarnation> {
@@ -79,6 +116,10 @@ impl Retention {
     }
 }
 
+fn remove(folder: &Folder, ended: Vec<Incarnation>) -> anyhow::Result<()> {
+    ended.into_iter().try_for_each(|incarnation| crate::folder::remove(&folder.ended(incarnation)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -93,5 +134,22 @@ mod tests {
             retention.known.insert(Incarnation(number), logs);
         }
         assert_eq!(retention.due(at(200)), [Incarnation(0), Incarnation(2)]);
+    }
+
+    #[test]
+    fn a_full_disk_takes_the_oldest_logs_but_only_if_that_helps() {
+        let mut retention = Retention::new(Duration::MAX, u64::MAX);
+        for number in 0..4 {
+            let logs = Logs { user: "ann".to_owned(), bytes: 10, ended: SystemTime::UNIX_EPOCH };
+            retention.known.insert(Incarnation(number), logs);
+        }
+        let due = |full_bytes, scarce_bytes, inode_count| {
+            let due = retention.due_for(Shortage { full_bytes, scarce_bytes, inode_count });
+            due.iter().map(|incarnation| incarnation.0).collect::<Vec<_>>()
+        };
+        assert_eq!(due(0, 15, 0), [0, 1]);
+        assert_eq!(due(30, 90, 0), [0, 1, 2, 3]);
+        assert_eq!(due(0, 0, 1), [0]);
+        assert_eq!([due(0, 50, 0).len(), due(50, 110, 0).len()], [0, 0]);
     }
 }

@@ -11,14 +11,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::Context;
-use borglet_init::Exit;
+use anyhow::{Context, anyhow};
+use borglet_init::{Exit, Run};
 use cell::borglet::ExitCause;
 use cell::container::variable;
 use cell::internal::EndFacts;
 use rustix::process::{Pid, Signal};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use crate::cgroup::{Group, Limits};
 use crate::container::{
@@ -28,11 +29,15 @@ use crate::ending::Ending;
 use crate::folder::{self, Record};
 use crate::gpus::{DRIVER_FOLDER, Gpus, TOOLKIT_VARIABLE};
 use crate::machine::{Event, Events, Host};
+use crate::own_thread::on_own_thread;
 use crate::users::Reader;
 use crate::{disk, files, health, kept, script};
 
 const SIGKILL: i32 = 9;
 const SIGTERM: i32 = 15;
+
+/// Time in which the packages of a task have to be copied and unpacked. Our choice.
+const PACKAGES_TIMEOUT: Duration = Duration::from_mins(30);
 
 /// A task that is being started.
 pub(crate) struct Start {
@@ -124,40 +129,42 @@ impl Start {
             Some(names) => Some(names.prepare(&self.record.task).await.context("hosts file")?),
             None => None,
         };
-        let _permit = host.setups.acquire().await.map_err(anyhow::Error::from)?;
-        let packages = self.packages().await?;
-        // Do the rest in one thread: each change of threads costs time.
-        spawn_blocking(move || Handle::current().block_on(self.launch(packages)))
-            .await
-            .map_err(anyhow::Error::from)?
+        let owner = self.record.task.user.clone();
+        host.setups.in_turn(&owner, self.set_up()).await
     }
 
-    /// Unpacks the task's packages. That takes long, so the record is written first: a restarted
-    /// borglet then knows of the task.
-    async fn packages(&self) -> anyhow::Result<Vec<(String, PathBuf)>> {
-        let container = self.record.task.container.as_deref();
-        let wanted = container.map(|it| it.packages.clone()).unwrap_or_default();
-        let mut packages = Vec::new();
-        if wanted.is_empty() {
-            return Ok(packages);
-        }
-        let (host, record) = (Arc::clone(&self.host), Arc::clone(&self.record));
-        let reader = spawn_blocking(move || {
-            host.folder.keep(&record)?;
-            anyhow::Ok(Reader::of(&record)?)
-        });
-        let (owner, reader) = (&self.record.task.user, reader.await??);
-        for (name, package) in wanted {
-            let folder = self.host.packages.fetch(&name, &package, owner, &reader).await?;
-            packages.push((name, folder));
-        }
-        Ok(packages)
+    async fn set_up(self) -> Result<Arc<Contained>, NotStarted> {
+        // A fetch that is too late goes on, because other tasks may wait for the same package.
+        let fetching = tokio::spawn(packages(Arc::clone(&self.host), Arc::clone(&self.record)));
+        let packages = timeout(PACKAGES_TIMEOUT, fetching).await.map_err(|_| {
+            anyhow!("its packages were not unpacked after {} s", PACKAGES_TIMEOUT.as_secs())
+        })?;
+        let packages = packages.map_err(anyhow::Error::from)??;
+
+        let contained = self.host.contained(&self.record, &self.group, packages);
+        let (is_over, patience) = (Arc::clone(&self.is_over), self.host.start_timeout);
+        let own = Arc::clone(&contained);
+        // Do the rest in one thread: each change of threads costs time.
+        let mut launching =
+            Box::pin(on_own_thread(move || Handle::current().block_on(self.launch(own))));
+
+        // The container runtime's calls have deadlines of their own, and pulling an image takes long.
+        let container = contained.record.task.container.as_ref();
+        let has_image = container.is_some_and(|container| container.image.is_some());
+        let launched = match timeout(patience, &mut launching).await {
+            Ok(launched) => launched,
+            Err(_) if has_image => launching.await,
+            Err(_) => {
+                is_over.store(true, Ordering::Release);
+                return Err(NotStarted::Refused(give_up(contained, launching, patience).await));
+            }
+        };
+        launched.map_err(anyhow::Error::from)?.map(|()| contained)
     }
 
     /// Makes the container and starts the program; may block.
-    async fn launch(self, packages: Vec<(String, PathBuf)>) -> Result<Arc<Contained>, NotStarted> {
-        let Self { host, record, limits, group, spare, is_over, events, .. } = self;
-        let contained = host.contained(&record, &group, packages);
+    async fn launch(self, contained: Arc<Contained>) -> Result<(), NotStarted> {
+        let Self { host, record, limits, spare, is_over, events, .. } = self;
         make(&contained, &limits, spare.is_some())?;
         host.secrets.copy(&contained)?;
         let _ = events.send(Event::Made(Arc::clone(&contained)));
@@ -169,8 +176,69 @@ impl Start {
         let started = containers.start(Arc::clone(&contained), limits, spare, &keep).await;
         started.map_err(NotStarted::Refused)?;
         let _ = events.send(Event::Started(record.task.incarnation));
-        Ok(contained)
+        Ok(())
     }
+}
+
+/// Unpacks a task's packages. That takes long, so the record is written first: a restarted
+/// borglet then knows of the task.
+async fn packages(host: Arc<Host>, record: Arc<Record>) -> anyhow::Result<Vec<(String, PathBuf)>> {
+    let container = record.task.container.as_deref();
+    let wanted = container.map(|it| it.packages.clone()).unwrap_or_default();
+    let mut packages = Vec::new();
+    if wanted.is_empty() {
+        return Ok(packages);
+    }
+    let (own_host, own_record) = (Arc::clone(&host), Arc::clone(&record));
+    let reader = on_own_thread(move || {
+        own_host.folder.keep(&own_record)?;
+        anyhow::Ok(Reader::of(&own_record)?)
+    });
+    let (owner, reader) = (&record.task.user, reader.await??);
+    for (name, package) in wanted {
+        let folder = host.packages.fetch(&name, &package, owner, &reader).await?;
+        packages.push((name, folder));
+    }
+    Ok(packages)
+}
+
+/// Gives up a start that hangs, as on a file system whose server is away. The caller kills what there is of the container.
+async fn give_up(
+    contained: Arc<Contained>,
+    launching: impl Future + Send + 'static,
+    patience: Duration,
+) -> StartError {
+    // Whoever makes this claim first decides whether the program may run.
+    let folder = contained.folder.clone();
+    let claimed = spawn_blocking(move || Run::nobody().claim(&folder)).await;
+
+    // A thread that hangs cannot be stopped. If it comes back, it may have made parts of the container again.
+    tokio::spawn(async move {
+        drop(launching.await);
+        let _ = spawn_blocking(move || {
+            let ended = contained.group.end().map_err(anyhow::Error::from);
+            if let Err(error) = ended.and(remove_private_files(&contained)) {
+                tracing::debug!(%error, "cannot remove the rest of a start that was given up");
+            }
+        })
+        .await;
+    });
+    StartError {
+        reason: format!(
+            "the start did not finish within {} s; a file system may hang",
+            patience.as_secs()
+        ),
+        may_have_run: !matches!(claimed, Ok(Ok(true))),
+    }
+}
+
+/// Removes the files that only a running task needs.
+fn remove_private_files(contained: &Contained) -> anyhow::Result<()> {
+    let removed = folder::remove(&contained.folder.join("home"))
+        .and(folder::remove(&script::private_folder(contained)));
+    files::remove(contained);
+    let mut in_memory = contained.secrets.iter().chain(&contained.shared_memory);
+    removed.and(in_memory.try_for_each(|path| folder::remove(path)))
 }
 
 /// Makes what a task needs before its program runs: a home folder and a control group. `is_begun`:
@@ -251,12 +319,7 @@ pub(crate) async fn end(
             &own.folder,
             run_time,
         ));
-        let removed = folder::remove(&own.folder.join("home"))
-            .and(folder::remove(&script::private_folder(&own)));
-        files::remove(&own);
-        let forgotten =
-            own.secrets.iter().chain(&own.shared_memory).try_for_each(|it| folder::remove(it));
-        noted.and(ended).and(removed).and(forgotten)
+        noted.and(ended).and(remove_private_files(&own))
     });
     let ended = ended.await.map_err(anyhow::Error::from).flatten();
     let cleaned = host.containers_of(contained).clean(Arc::clone(contained)).await;

@@ -133,6 +133,12 @@ impl Reader {
         Ok(Self { ids: Some(account.unwrap_or((own, Vec::new()))) })
     }
 
+    /// Returns the permissions that the task itself runs with.
+    pub(crate) fn of_task(record: &Record) -> Self {
+        let groups = record.given.account.iter().flat_map(|account| account.groups.clone());
+        Self { ids: record.given.ids.map(|ids| (ids, groups.collect())) }
+    }
+
     /// Calls `read` with the owner's permissions on files. They hold for this thread alone (setfsuid(2)).
     pub(crate) fn read<T, E: From<io::Error>>(
         &self,

@@ -28,6 +28,8 @@ const LOOP_STEP_COUNT_MIN: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outline {
     pub program: String,
+    /// The script or module that an interpreter runs, without digits, because a loop may number its scripts.
+    script: Option<String>,
     /// The number of words, including those inside an argument such as the script of `sh -c`.
     word_count: usize,
 }
@@ -37,9 +39,26 @@ impl Outline {
         let words = |argument: &OsString| argument.to_string_lossy().split_whitespace().count();
         Self {
             program: command[0].to_string_lossy().into_owned(),
+            script: script_of(command).map(|name| name.replace(char::is_numeric, "")),
             word_count: command.iter().map(words).sum(),
         }
     }
+}
+
+/// Returns the name of the script that a command gives to an interpreter, unless the command has the code itself.
+fn script_of(command: &[OsString]) -> Option<&str> {
+    const INTERPRETERS: [&str; 10] =
+        ["sh", "bash", "zsh", "python", "perl", "ruby", "node", "julia", "Rscript", "octave"];
+    let program = std::path::Path::new(&command[0]).file_name()?.to_str()?;
+    let name = program.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
+    if !INTERPRETERS.contains(&name) {
+        return None;
+    }
+    let arguments = command[1..].iter().map_while(|argument| argument.to_str());
+    let mut before_code = arguments.take_while(|argument| *argument != "-c");
+    before_code
+        .find(|argument| !argument.starts_with('-'))
+        .filter(|script| !script.contains(char::is_whitespace))
 }
 
 /// Identifies a step from its arrival on.
@@ -331,5 +350,23 @@ mod tests {
         let now = Instant::now();
         let ticket = queue.join(request, Outline::of(&["main".into()]), now);
         assert!(matches!(queue.try_start(ticket, now), Ok(Turn::Started(_))));
+    }
+
+    #[test]
+    fn different_scripts_of_one_interpreter_are_no_loop() {
+        let outline =
+            |words: &[&str]| Outline::of(&words.iter().map(OsString::from).collect::<Vec<_>>());
+        assert_ne!(outline(&["bash", "monitor.sh"]), outline(&["bash", "train.sh"]));
+        assert_ne!(
+            outline(&["/bin/python3.13", "-m", "watch"]),
+            outline(&["/bin/python3.13", "-m", "train"])
+        );
+        assert_eq!(outline(&["bash", "part-1.sh"]), outline(&["bash", "part-12.sh"]));
+        assert_eq!(
+            outline(&["python", "fit.py", "a.csv"]),
+            outline(&["python", "fit.py", "b.csv"])
+        );
+        assert_eq!(outline(&["sh", "-ec", "solve a"]), outline(&["sh", "-ec", "solve b"]));
+        assert_eq!(outline(&["./solve", "a.csv"]), outline(&["./solve", "b.csv"]));
     }
 }

@@ -101,6 +101,21 @@ impl Launcher {
     }
 }
 
+/// Returns the working directory and the output files of a task; `None` if the task is no batch script.
+pub(crate) fn paths(wanted: &WantedTask) -> Option<Paths> {
+    let has_step_nodes = settings(wanted)?.runs_on == ScriptOn::First && nodes(wanted).len() > 1;
+    let runs_script = wanted.key.index == 0 || !has_step_nodes;
+
+    // The master has filled in the file names, and a `$` in them means nothing.
+    let [directory, output, errors] =
+        PATH_VARIABLES.map(|name| variable(wanted, name).map(PathBuf::from));
+    Some(Paths {
+        directory,
+        output: output.filter(|_| runs_script),
+        errors: errors.filter(|_| runs_script),
+    })
+}
+
 /// Adds to a container what its script needs.
 pub(crate) fn adapt(
     process: &mut Process,
@@ -111,16 +126,7 @@ pub(crate) fn adapt(
     let Some(settings) = settings(wanted) else { return Ok(()) };
     let nodes = nodes(wanted);
     let has_step_nodes = nodes.len() > 1 && settings.runs_on == ScriptOn::First;
-    let runs_script = wanted.key.index == 0 || !has_step_nodes;
-
-    // The master has filled in the file names, and a `$` in them means nothing.
-    let [directory, output, errors] =
-        PATH_VARIABLES.map(|name| variable(wanted, name).map(PathBuf::from));
-    process.paths = Paths {
-        directory,
-        output: output.filter(|_| runs_script),
-        errors: errors.filter(|_| runs_script),
-    };
+    process.paths = paths(wanted).unwrap_or_default();
 
     // MPI and PyTorch tell the other nodes to connect to this node's host name.
     let own_node = nodes.into_iter().nth(wanted.key.index as usize);

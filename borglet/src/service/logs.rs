@@ -10,14 +10,16 @@ use cell::borglet::Incarnation;
 use proto::limits::MACHINE_TASK_COUNT_MAX;
 use proto::node::{LogsQuery, Run, Runs, RunsQuery};
 use proto::wire;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use super::output_files::OutputFiles;
 use super::written::{Begin, Written};
 use super::{Access, Service, internal};
 use crate::folder::Record;
+use crate::own_thread::on_own_thread;
 
 /// Interval between two looks at logs that are followed.
 const FOLLOW_EVERY: Duration = Duration::from_millis(100);
@@ -43,7 +45,7 @@ impl Service {
         let (sender, receiver) = mpsc::channel(4);
         let own = self.clone();
         tokio::spawn(async move {
-            if let Err(status) = own.send_logs(record.task.incarnation, &query, &sender).await {
+            if let Err(status) = own.send_logs(&record, &query, &sender).await {
                 let _ = sender.send(Err(status)).await;
             }
         });
@@ -89,10 +91,12 @@ impl Service {
 
     async fn send_logs(
         &self,
-        incarnation: Incarnation,
+        record: &Record,
         query: &LogsQuery,
         sender: &Sender,
     ) -> Result<(), Status> {
+        let incarnation = record.task.incarnation;
+        let is_script = crate::script::paths(&record.task).is_some();
         let mut written: Option<Written> = None;
         loop {
             // Ask before reading: if the task has ended, this round reads all that it wrote.
@@ -100,12 +104,22 @@ impl Service {
             let mut open = match written {
                 None => {
                     let (folder, begin) = (self.folder_of(incarnation).await?, begin(query));
-                    reading(move || Written::open(folder, &begin)).await?
+                    let (host, record) = (Arc::clone(&self.host), record.clone());
+                    reading_output(is_script, move || {
+                        Written::open(
+                            folder,
+                            OutputFiles::of(&record, host.hidden.folders()),
+                            &begin,
+                        )
+                    })
+                    .await?
                 }
-                Some(mut written) => reading(move || written.look().map(|()| written)).await?,
+                Some(mut written) => {
+                    reading_output(is_script, move || written.look().map(|()| written)).await?
+                }
             };
             loop {
-                let (read_on, pieces) = reading(move || {
+                let (read_on, pieces) = reading_output(is_script, move || {
                     let pieces = open.read()?;
                     Ok((open, pieces))
                 })
@@ -144,6 +158,28 @@ async fn reading<T: Send + 'static>(
     read: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
     spawn_blocking(read).await.map_err(internal)?.map_err(internal)
+}
+
+/// Does the same as [`reading`] for a task's output. The files of a script are on a shared file system, where a read may hang
+/// for ever, so those reads get a limited number of threads of their own.
+async fn reading_output<T: Send + 'static>(
+    is_script: bool,
+    read: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, Status> {
+    static THREADS: Semaphore = Semaphore::const_new(32);
+    const PATIENCE: Duration = Duration::from_secs(30);
+    if !is_script {
+        return reading(read).await;
+    }
+    let in_turn = async {
+        let permit = THREADS.acquire().await.map_err(internal)?;
+        let read = on_own_thread(move || read().inspect(|_| drop(permit))).await;
+        read.flatten().map_err(internal)
+    };
+    let in_time = tokio::time::timeout(PATIENCE, in_turn).await;
+    in_time.map_err(|_| {
+        Status::deadline_exceeded("the file system with the script's output does not answer")
+    })?
 }
 
 /// Returns the output that a query begins with. Ages count on this machine's clock, which also gave

@@ -2,12 +2,13 @@
 //! (`Node`).
 //!
 //! - `links`: messages from and to masters.
-//! - `logs`: sends what a task wrote, which `written` reads.
+//! - `logs`: sends what a task wrote, which `written` reads. `output_files` opens the files of batch scripts for it.
 //! - `exec`: runs a command inside a task, with the streams of its caller.
 
 mod exec;
 mod links;
 mod logs;
+mod output_files;
 mod written;
 
 use std::pin::Pin;

@@ -2,7 +2,8 @@
 //!
 //! In: the task's folder. Out: pieces of its logs. The order and the times come from the marks beside
 //! the logs ([`Mark`]). Output without marks, such as that of programs that an early version started,
-//! comes as standard output first, then standard error.
+//! comes as standard output first, then standard error. So do the output files of a batch script, which take the
+//! place of its logs.
 //!
 //! Everything here reads files, so it runs where a thread may wait.
 
@@ -16,6 +17,8 @@ use proto::limits::CHUNK_BYTES_MAX;
 use proto::node::{LogStream, LogsPiece};
 use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::io::Errno;
+
+use super::output_files::OutputFiles;
 
 /// Size of the largest piece, in bytes.
 const PIECE_BYTES: u64 = 64 << 10;
@@ -46,6 +49,7 @@ pub(super) struct Begin {
 pub(super) struct Written {
     /// The task's folder. It is held open, because it gets another path when the task has ended.
     folder: File,
+    output_files: Option<OutputFiles>,
     streams: [Stream; 2],
     /// Time of the newest output of which all that came before it is known. What is newer waits for
     /// the next look, so that no older output comes after it.
@@ -54,14 +58,24 @@ pub(super) struct Written {
 
 impl Written {
     /// Opens the logs in a task's folder.
-    pub(super) fn open(folder: File, begin: &Begin) -> io::Result<Self> {
+    pub(super) fn open(
+        folder: File,
+        output_files: Option<OutputFiles>,
+        begin: &Begin,
+    ) -> io::Result<Self> {
         let stdout = Stream::new(LogStream::Stdout, STDOUT_FILE);
         let stderr = Stream::new(LogStream::Stderr, STDERR_FILE);
-        let mut written = Self { folder, streams: [stdout, stderr], complete_us: 0 };
+        let mut written = Self { folder, output_files, streams: [stdout, stderr], complete_us: 0 };
         written.look()?;
         let mut begins = [0; 2];
         if let Some(count) = begin.tail_lines {
-            begins = last_lines(&written.streams, count)?;
+            begins = match &written.streams {
+                // Files have no times by which their lines could be merged.
+                [output, errors] if output.has_output_file || errors.has_output_file => {
+                    [own_last_lines(output, count)?, own_last_lines(errors, count)?]
+                }
+                streams => last_lines(streams, count)?,
+            };
         }
         for (stream, at_least) in written.streams.iter_mut().zip(begins) {
             let of_bytes = begin.tail_bytes.map_or(0, |it| stream.byte_count().saturating_sub(it));
@@ -76,6 +90,13 @@ impl Written {
 
     /// Finds out what was written since the last look.
     pub(super) fn look(&mut self) -> io::Result<()> {
+        for (number, stream) in self.streams.iter_mut().enumerate() {
+            if !stream.has_output_file
+                && let Some(file) = self.output_files.as_ref().and_then(|files| files.open(number))
+            {
+                stream.add_output_file(file);
+            }
+        }
         let folder = &self.folder;
         self.streams.iter_mut().try_for_each(|it| it.find_files(folder))?;
         self.streams.iter_mut().try_for_each(Stream::read_marks)?;
@@ -129,6 +150,16 @@ fn last_lines(streams: &[Stream; 2], count: u64) -> io::Result<[u64; 2]> {
         next[newest] = lines[newest].next()?;
     }
     Ok(begins)
+}
+
+/// Returns the position at which the last `count` lines of one stream begin.
+fn own_last_lines(stream: &Stream, count: u64) -> io::Result<u64> {
+    let (mut lines, mut begin) = (Backwards::new(stream), stream.byte_count());
+    for _ in 0..count {
+        let Some(line) = lines.next()? else { break };
+        begin = line.begin;
+    }
+    Ok(begin)
 }
 
 fn size(byte_count: u64) -> usize {
@@ -205,15 +236,26 @@ struct Stream {
     offset: u64,
     /// Time of the last mark of the files that were read to the end.
     gone_us: u64,
+    /// Whether the last part is the output file of a batch script.
+    has_output_file: bool,
 }
 
 impl Stream {
     const fn new(stream: LogStream, name: &'static str) -> Self {
-        Self { stream, name, parts: VecDeque::new(), offset: 0, gone_us: 0 }
+        Self { stream, name, parts: VecDeque::new(), offset: 0, gone_us: 0, has_output_file: false }
+    }
+
+    fn add_output_file(&mut self, log: File) {
+        let (rest, marks) = (Vec::new(), Vec::new());
+        self.parts.push_back(Part { inode: 0, log, byte_count: 0, marks_file: None, rest, marks });
+        self.has_output_file = true;
     }
 
     /// Opens the files that are newer than those that are known.
     fn find_files(&mut self, folder: &File) -> io::Result<()> {
+        if self.has_output_file {
+            return Ok(());
+        }
         let newest = self.parts.back().map(|part| part.inode);
         let present =
             rustix::fs::statat(folder, self.name, AtFlags::empty()).map(|stat| stat.st_ino);
@@ -239,6 +281,10 @@ impl Stream {
     fn measure(&mut self) -> io::Result<()> {
         for part in &mut self.parts {
             part.byte_count = part.log.metadata()?.len();
+        }
+        // A script may empty its output file and begin again.
+        if self.has_output_file && self.parts.len() == 1 && self.offset > self.byte_count() {
+            self.offset = 0;
         }
         Ok(())
     }
@@ -457,7 +503,7 @@ mod tests {
         }
 
         fn open(&self, begin: &Begin) -> Written {
-            Written::open(File::open(self.folder.path()).unwrap(), begin).unwrap()
+            Written::open(File::open(self.folder.path()).unwrap(), None, begin).unwrap()
         }
 
         fn read(&self, begin: &Begin) -> String {
@@ -587,7 +633,7 @@ mod tests {
         let found = File::open(task.folder.path()).unwrap();
         fs::rename(task.folder.path(), ended.path().join("1")).unwrap();
 
-        assert_eq!(rest(&mut Written::open(found, &Begin::default()).unwrap()), "a\nb\n");
+        assert_eq!(rest(&mut Written::open(found, None, &Begin::default()).unwrap()), "a\nb\n");
         follower.look().unwrap();
         assert_eq!(rest(&mut follower), "a\nb\n");
     }

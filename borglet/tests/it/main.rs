@@ -20,6 +20,7 @@ mod host;
 mod kept;
 mod limits;
 mod load;
+mod long_work;
 mod members;
 #[path = "../../../borgmaster/store/tests/mount/mod.rs"]
 mod mount;

@@ -17,6 +17,8 @@ fn join_as_replica(cell: &Cell, host: &Host) {
         (cell.borgcfg(&["replicas", "add", "2", REPLICA]).code == Some(0)).then_some(())
     });
     until("the new replica votes", || (role()? == "follower").then_some(()));
+    // Root on the follower's host has no key, so only the follower knows it.
+    host.borgcfg("nobody", &["status", "--cell", REPLICA]).out();
     cell.borgcfg(&["replicas", "transfer", "2"]).out();
     cell.submit(&once("led-by-2", &["true"]));
     cell.wait("led-by-2", "finished");
