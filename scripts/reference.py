@@ -55,7 +55,8 @@ def sections(text: str) -> tuple[str, str, dict[str, str]]:
 
 def options(body: str) -> Iterator[tuple[str, str]]:
     """Yield each option or argument of a list, with its description as a cell."""
-    for entry in re.split(r"(?m)^(?= {2,6}[-<\[])", body):
+    # An entry that is no option, such as a setting, is a word at the margin with its description beside it.
+    for entry in re.split(r"(?m)^(?= {2,6}[-<\[]| {2}\w+ {2})", body):
         head, *rest = re.split(r"\n| {2,}", entry.strip(), maxsplit=1)
         if head and not head.startswith(("-h, --help", "-V, --version")):
             # The lines of `--trace` are formats, each above its indented description.
