@@ -57,7 +57,7 @@ impl Cell {
             matches!(
                 op,
                 Op::Expire | Op::Adopt { .. } | Op::Members(Admit { member: Replica(1), .. })
-            )
+            ) || op.extended() == Some(cell::live::ExtendedOp::UseNewDefaults)
         };
         commands.map(|command| command.op).filter(|op| !is_own(op)).collect()
     }
