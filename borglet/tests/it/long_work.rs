@@ -30,7 +30,7 @@ fn a_script_outlasts_a_cordon_and_its_first_time_limit_and_shows_its_output() {
 
     cell.borgcfg(&["machines", "cordon", machine]).out();
     let machines = cell.borgcfg(&["machines"]).out();
-    assert!(machines.contains("cordoned, empty in 5 h at the latest"), "{machines}");
+    assert!(machines.contains("cordoned, empty in 5 h "), "{machines}");
     fs::write(lab.path("go"), "").unwrap();
     cell.borgcfg(&["machines", "drain", machine, "--deadline", "1h", "--wait"]).out();
     let tasks = cell.tasks("train");

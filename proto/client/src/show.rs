@@ -87,9 +87,17 @@ pub fn until(at: Timestamp, now: Timestamp) -> String {
     if at > now { format!("in {}", since(now, at)) } else { "now".to_owned() }
 }
 
-/// Formats the time until a time limit: `3 h`, or nothing without a limit.
+/// Formats the time until a limit, rounded up because people plan with it: `5 h 30 min`, or nothing without a limit.
 pub fn time_left(limit_at: Option<Timestamp>, now: Timestamp) -> String {
-    limit_at.map(|at| since(now, at)).unwrap_or_default()
+    let Some(limit_at) = limit_at else { return String::new() };
+    let seconds = limit_at.since_ms(now).div_ceil(1000);
+    let (minutes, hours) = (seconds.div_ceil(60), seconds.div_ceil(3_600));
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7_200 => format!("{minutes} min"),
+        7_200..172_800 => format!("{} h {} min", minutes / 60, minutes % 60),
+        _ => format!("{} d {} h", hours / 24, hours % 24),
+    }
 }
 
 #[cfg(test)]
@@ -102,6 +110,8 @@ mod tests {
         assert_eq!([cores(500), cores(1_000), cores(0)], ["0.5 cores", "1 core", "0 cores"]);
         assert_eq!(time(Timestamp(1_700_000_000_123)), "2023-11-14T22:13:20.123Z");
         assert_eq!(since(Timestamp(0), Timestamp(7_200_000)), "2 h");
+        let left = |seconds: u64| time_left(Some(Timestamp(seconds * 1000)), Timestamp(0));
+        assert_eq!([left(121), left(19_741), left(259_197)], ["3 min", "5 h 30 min", "3 d 0 h"]);
         assert_eq!([run_time(59_999), run_time(3_723_000)], ["59.9 s", "1:02:03"]);
     }
 }

@@ -152,10 +152,12 @@ pub fn machine_state(
     }
 }
 
-/// Says when a cordoned machine will be empty: `empty in 3 h at the latest`.
+/// Says when a cordoned machine will be empty: `empty in 20 min at the latest`.
 pub fn emptying(cordon: &CordonStatus, now: Timestamp) -> String {
     match cordon.empty_at {
-        Some(at) if at > now => format!("empty {} at the latest", show::until(at, now)),
+        Some(at) if at > now => {
+            format!("empty in {} at the latest", show::time_left(Some(at), now))
+        }
         Some(_) => "almost empty".to_owned(),
         None => "waiting for a task without a time limit".to_owned(),
     }
