@@ -284,10 +284,14 @@ impl Cell {
         });
     }
 
-    pub(crate) fn borgcfg(&self, arguments: &[&str]) -> Said {
+    pub(crate) fn borgcfg_command(&self, arguments: &[&str]) -> Command {
         let mut command = self.command("borgcfg");
         command.args(arguments).env("BORGCFG_CELL", self.addresses.join(",")).env("USER", "admin");
-        said(&mut command)
+        command
+    }
+
+    pub(crate) fn borgcfg(&self, arguments: &[&str]) -> Said {
+        said(&mut self.borgcfg_command(arguments))
     }
 
     /// Submits a job. Its priority is in the free band, unless `job` has another.

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
 use std::process::Command;
 
 use crate::address::free_address;
-use crate::cell::{said, until};
+use crate::cell::{Process, said, until};
 use crate::mount::Mount;
 use crate::slurm::Lab;
 
@@ -84,17 +85,52 @@ fn a_script_gets_the_machines_that_it_names_and_all_of_one_if_it_asks() {
     assert_eq!(run("--mem=0 --exclusive -c 3".to_owned()), format!("{large} 3 512\n"));
 }
 
+/// Returns the words before a borglet's command that mount a file system on a folder. Nobody answers that file system, as with
+/// NFS without its server. It ends with the borglet, which inherits the device.
+fn with_hanging_mount(folder: &Path) -> Option<Vec<String>> {
+    if !Path::new("/dev/fuse").exists() {
+        test_support::skip("needs the kernel's /dev/fuse");
+        return None;
+    }
+    let hang = "exec 9<> /dev/fuse; mount -i -t fuse -o fd=9,rootmode=40777,user_id=0,group_id=0,allow_other none \"$0\"; exec \"$@\"";
+    Some(["unshare", "-m", "sh", "-ec", hang, folder.to_str()?].map(str::to_owned).to_vec())
+}
+
+/// Returns the number of a process's threads that wait in `openat2`, which is system call 437 on every architecture.
+fn opening_thread_count(pid: u32) -> usize {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
+    let calls = threads.filter_map(|thread| fs::read_to_string(thread.path().join("syscall")).ok());
+    calls.filter(|call| call.starts_with("437 ")).count()
+}
+
+#[test]
+fn logs_that_hang_do_not_hold_the_borglet_up() {
+    let Some(mut lab) = Lab::new(0) else { return };
+    let hanging = lab.path("hanging");
+    fs::create_dir(&hanging).unwrap();
+    let Some(before) = with_hanging_mount(&hanging) else { return };
+    lab.cell.add_machine(&free_address(), &[], before);
+    lab.submit("#SBATCH -J job --mem=32M -o out\necho done", &[]).out();
+    lab.cell.wait("job", "finished");
+    fs::remove_file(lab.path("out")).unwrap();
+    symlink(hanging.join("out"), lab.path("out")).unwrap();
+
+    // These are more than the borglet has threads for blocking work.
+    let read = |_| Process::start(&mut lab.cell.borgcfg_command(&["logs", "job/0"]));
+    let readers: Vec<Process> = (0..12).map(read).collect();
+    let borglet = lab.cell.machines[0].process.as_ref().unwrap().child.id();
+    until("all reads hang", || (opening_thread_count(borglet) >= readers.len()).then_some(()));
+    lab.cell.submit(&crate::cell::once("other", &["echo", "served"]));
+    lab.cell.wait("other", "finished");
+    assert_eq!(lab.cell.borgcfg(&["logs", "other/0"]).out, "served\n");
+}
+
 #[test]
 fn starts_that_hang_fail_at_their_deadline_and_the_tasks_run_elsewhere() {
     let Some(mut lab) = Lab::new(1) else { return };
-    if !std::path::Path::new("/dev/fuse").exists() {
-        return test_support::skip("needs the kernel's /dev/fuse");
-    }
-    // Nobody answers this file system, as with NFS without its server. It ends with the borglet, which inherits the device.
-    let hang = "exec 9<> /dev/fuse; mount -i -t fuse -o fd=9,rootmode=40777,user_id=0,group_id=0,allow_other none \"$0\"; exec \"$@\"";
-    let before = ["unshare", "-m", "sh", "-ec", hang, lab.work.path().to_str().unwrap()];
+    let Some(before) = with_hanging_mount(lab.work.path()) else { return };
     let options = ["--cpu", "12", "--start-timeout-seconds", "4", "--spares", "0"];
-    lab.cell.add_machine(&free_address(), &options, before.map(str::to_owned).to_vec());
+    lab.cell.add_machine(&free_address(), &options, before);
     lab.cell.wait_for_machines();
     let healthy = lab.cell.machines[0].name.clone();
     lab.cell.borgcfg(&["machines", "cordon", &healthy]).out();

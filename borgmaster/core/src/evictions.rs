@@ -14,7 +14,7 @@ use crate::rollout::outdated_tasks;
 pub fn evictions(state: &State, now: Timestamp) -> Vec<Op> {
     let off = |tasks, cause| Op::Evict { tasks, cause };
     let mut all = vec![
-        off(lost_tasks(state, now, |_| u64::MAX), EvictCause::MachineLost),
+        off(lost_tasks(state, now, |_| u64::MAX, |_| false), EvictCause::MachineLost),
         off(drained_tasks(state, now), EvictCause::MachineDrained),
     ];
     let updated = outdated_tasks(state, now).into_iter();

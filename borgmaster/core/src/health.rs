@@ -5,6 +5,8 @@
 //! longer. If too large a share of machines falls silent at once, nothing is evicted: the cause is
 //! more likely our network. Source: Borg (EuroSys '15) §3.3 and §4.
 
+use std::collections::BTreeMap;
+
 use cell::MachineId;
 use cell::live::{EvictCause, Health, Op, Phase, State, Timestamp};
 
@@ -26,6 +28,8 @@ pub(crate) struct Contacts {
     heard_at: Vec<u64>,
     /// Whether the machine was heard since this leader took over. Only then is it certain to be up.
     is_heard: Vec<bool>,
+    /// The times at which silences have recently ended, by the times at which they began.
+    returns: BTreeMap<u64, u64>,
 }
 
 impl Contacts {
@@ -33,7 +37,11 @@ impl Contacts {
     /// when the leader can have connected to all: the last ones of a large cell are silent only because it has not.
     pub(crate) fn new(machine_count: usize) -> Self {
         let connected = machine_count as u64 / CONNECTED_PER_SECOND * 1_000;
-        Self { heard_at: vec![connected; machine_count], is_heard: vec![false; machine_count] }
+        Self {
+            heard_at: vec![connected; machine_count],
+            is_heard: vec![false; machine_count],
+            returns: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn grow(&mut self, now: u64, machine_count: usize) {
@@ -41,11 +49,23 @@ impl Contacts {
         self.is_heard.resize(machine_count, false);
     }
 
-    pub(crate) fn heard(&mut self, machine: MachineId, now: u64) {
+    pub(crate) fn heard(&mut self, machine: MachineId, now: u64, silent_after_ms: u64) {
         if let Some(at) = self.heard_at.get_mut(machine.index()) {
+            if now.saturating_sub(*at) > silent_after_ms {
+                self.returns.insert(*at, now);
+            }
             let was_heard = std::mem::replace(&mut self.is_heard[machine.index()], true);
             *at = if was_heard { (*at).max(now) } else { now };
         }
+    }
+
+    /// Returns whether a machine fell silent together with one that has just come back. Both were then probably behind the same
+    /// broken switch.
+    fn is_expected_back(&self, machine: MachineId, silent_after_ms: u64) -> bool {
+        let since = self.heard_at[machine.index()];
+        let together =
+            since.saturating_sub(silent_after_ms)..=since.saturating_add(silent_after_ms);
+        self.returns.range(together).next().is_some()
     }
 }
 
@@ -58,6 +78,10 @@ impl Core {
         leader.rounds.health = now;
         let silent_after = self.state.settings().silent_after_ms;
         let steady_ms = leader.clock.steady_ms();
+        leader
+            .contacts
+            .returns
+            .retain(|_, back_at| steady_ms.saturating_sub(*back_at) <= silent_after);
         let silence_of =
             |id: MachineId| steady_ms.saturating_sub(leader.contacts.heard_at[id.index()]);
         let mut changed = Vec::new();
@@ -73,7 +97,8 @@ impl Core {
                 Health::Up | Health::Unknown | Health::Down { .. } => {}
             }
         }
-        let lost = lost_tasks(&self.state, now, silence_of);
+        let is_expected_back = |id| leader.contacts.is_expected_back(id, silent_after);
+        let lost = lost_tasks(&self.state, now, silence_of, is_expected_back);
         if !changed.is_empty() {
             self.propose(now, Op::Health { machines: changed }, out);
         }
@@ -95,6 +120,7 @@ pub(crate) fn lost_tasks(
     state: &State,
     now: Timestamp,
     silence_of: impl Fn(MachineId) -> u64,
+    is_expected_back: impl Fn(MachineId) -> bool,
 ) -> Vec<(cell::borglet::TaskKey, cell::borglet::Incarnation)> {
     let allowed = (state.evictions_allowed(now) as usize).min(EVICTION_COUNT_MAX);
     if state.is_mass_loss() || allowed == 0 || state.machine_counts().1 == 0 {
@@ -115,6 +141,8 @@ pub(crate) fn lost_tasks(
                 && !is_inside
                 && is_free
                 && is_over
+                && !(is_expected_back(machine_id) && state.is_waited_for(id))
+                && !state.is_gang_better_left(id)
             {
                 let priority = state.cell().job(id.job).priority;
                 lost.push((std::cmp::Reverse(priority), incarnation, state.key(id)));

@@ -568,7 +568,7 @@ impl Core {
             return;
         }
         let steady_ms = leader.clock.steady_ms();
-        leader.contacts.heard(machine, steady_ms);
+        leader.contacts.heard(machine, steady_ms, self.state.settings().silent_after_ms);
         let condition =
             broken_machines::Condition { is_disk_full, has_all_tasks: missing.is_empty() };
         leader.broken_machines.heard(&self.state, machine, condition);

@@ -368,10 +368,12 @@ impl State {
         if !state.extended.cordons.keys().all(is_cordon_sound) {
             return Err(wrong("a cordon has no drained machine".to_owned()));
         }
-        let is_on_its_machine =
-            |place: super::Place| place.on == crate::job::Host::Machine(place.machine);
-        if !state.extended.lost_runs.values().all(|run| is_on_its_machine(run.place)) {
-            return Err(wrong("a lost run has two machines".to_owned()));
+        let has_one_machine = |place: super::Place| {
+            place.machine.index() < state.machines.len()
+                && !matches!(place.on, crate::job::Host::Machine(other) if other != place.machine)
+        };
+        if !state.extended.lost_runs.values().all(|run| has_one_machine(run.place)) {
+            return Err(wrong("a lost run has no machine, or two".to_owned()));
         }
         let mut failing = state.extended.quick_failures.values().flat_map(|streaks| streaks.keys());
         if failing.any(|&machine| machine as usize >= state.machines.len()) {

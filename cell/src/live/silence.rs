@@ -3,9 +3,12 @@
 //! A service loses little by a restart and much by an outage, so it is replaced as soon as its machine is down. A batch task
 //! would start from the beginning, beside a copy that may still write to the same files, so it has a limit of its own.
 
-use super::{JobRecord, Settings, State, Timestamp};
-use crate::id::TaskId;
-use crate::job::JobKind;
+use super::account::Account;
+use super::{JobRecord, Phase, Settings, State, Timestamp};
+use crate::borglet::TaskKey;
+use crate::id::{MachineId, TaskId};
+use crate::job::{Host, JobKind};
+use crate::resources::GPU_DEVICE;
 use crate::spec::RestartPolicy;
 
 /// Silence that the batch tasks of a new cell survive. It equals the default of Slurm's `SlurmdTimeout`.
@@ -44,12 +47,19 @@ impl State {
         }
     }
 
+    /// Returns whether a placed task gets more patience than a service when its machine is silent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_waited_for(&self, id: TaskId) -> bool {
+        // A drain is how an operator says that a silent machine will not come back.
+        self.rules >= 6 && self.holds_only_batch_work(id) && !self.is_drained_off(id, self.now)
+    }
+
     /// Returns for how much longer than `silent_after_ms` the machine of a placed task may be silent, in milliseconds.
     #[doc(hidden)]
     #[must_use]
     pub fn extra_silence_ms(&self, id: TaskId) -> u64 {
-        // A drain is how an operator says that a silent machine will not come back.
-        if self.rules < 6 || !self.holds_only_batch_work(id) || self.is_drained_off(id, self.now) {
+        if !self.is_waited_for(id) {
             return 0;
         }
         // Nothing is left to wait for once the borglet has stopped the task.
@@ -71,6 +81,65 @@ impl State {
                 Timestamp(now.0.saturating_sub(self.extra_silence_ms(id))),
             )
         })
+    }
+
+    /// Returns whether nobody would gain if the task of a gang were given up on its silent machine. That would stop the rest of
+    /// the gang, which cannot be undone, although the gang could not start again and no other task needs its room.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_gang_better_left(&self, id: TaskId) -> bool {
+        let job = self.job_at(id.job);
+        let run = &job.spec.run;
+        // These two fields promise that the task ends with its machine.
+        if !run.gang
+            || !self.is_waited_for(id)
+            || run.stop_after_disconnect_seconds.is_some()
+            || run.extended().at_most_once
+        {
+            return false;
+        }
+        let places = job.tasks.iter().filter_map(|task| task.phase.place());
+        let mut heard: Vec<MachineId> = places.map(|place| place.machine).collect();
+        heard.retain(|&machine| !self.machine_at(machine).is_down());
+        let breaks_the_gang = id.position == 0 || heard.len() < job.gang_min_left() as usize;
+        let needs_the_room = |key: TaskKey| {
+            self.is_eligible(key, self.now)
+                && self
+                    .task_id(key)
+                    .is_some_and(|other| heard.iter().copied().any(self.is_possible_for(other)))
+        };
+        !heard.is_empty()
+            && breaks_the_gang
+            && !self.waiting().any(needs_the_room)
+            && !self.machines().any(|(machine, _)| self.could_take(machine, id))
+    }
+
+    /// Returns whether a machine would have room for a placed task after all tasks of lower priority had left.
+    fn could_take(&self, machine: MachineId, id: TaskId) -> bool {
+        let (record, job) = (self.machine_at(machine), self.job_at(id.job));
+        let old_machine = self.task_place(id).map(|place| place.machine);
+        if !record.is_open()
+            || !self.is_possible_for(id)(machine)
+            || self.check_own_rules(id.job, machine, old_machine).is_err()
+        {
+            return false;
+        }
+        let mut staying = Account::default();
+        for &(_, other) in record.tasks() {
+            if let Phase::Running { place, .. } | Phase::Assigned(place) = self.record(other).phase
+                && place.on == Host::Machine(machine)
+                && self.job_at(other.job).spec.priority >= job.spec.priority
+            {
+                staying.add(&self.need(other, place.gpu_devices));
+            }
+        }
+        let (limit, size) = (self.record(id).limit, self.size(Host::Machine(machine)));
+        let is_free =
+            |&device: &usize| staying.gpu[device] + limit.gpu.milli_each.0 <= GPU_DEVICE.0;
+        let devices = (0..size.gpu_count as usize).filter(is_free).take(limit.gpu.count as usize);
+        let mut need = self.need(id, devices.map(|device| 1 << device).sum());
+        need.reservation = limit;
+        staying.lacks(&need, &size).is_none()
     }
 
     /// Gives a new cell its default, unless its operator has already chosen a silence.

@@ -13,7 +13,7 @@ use super::{Invariant, Step};
 pub struct OnePlacement {
     placed: BTreeMap<TaskKey, Incarnation>,
     last: Option<Incarnation>,
-    /// The placements that were lost with their machines, until their tasks start elsewhere.
+    /// The placements that may have been lost with their machines, until their tasks start elsewhere.
     lost: BTreeMap<TaskKey, Incarnation>,
 }
 
@@ -57,7 +57,11 @@ impl Invariant for OnePlacement {
             };
             if *what == TaskStep::Started {
                 self.lost.remove(task);
-            } else if *what == TaskStep::Evicted(EvictCause::MachineLost) {
+            } else if matches!(
+                what,
+                TaskStep::Evicted(EvictCause::MachineLost | EvictCause::GangBroken)
+                    | TaskStep::Died(_)
+            ) {
                 self.lost.extend(incarnation.map(|incarnation| (*task, incarnation)));
             }
             match what {

@@ -1,7 +1,5 @@
 //! Batch work outlasts silences, cordons and sick machines, and can be given more time.
 
-use std::collections::BTreeSet;
-
 use borglet_agent::TaskEvent;
 use cell::MachineId;
 use cell::borglet::{ExitCause, Incarnation};
@@ -13,7 +11,7 @@ use crate::faults::{script, start};
 use crate::life::restore;
 use crate::local::Local;
 
-fn new_cell() -> Local {
+pub(crate) fn new_cell() -> Local {
     let mut local = Local::newest();
     local.own(ExtendedOp::UseNewDefaults.into());
     local
@@ -28,7 +26,7 @@ fn set_silence(local: &mut Local, silent_after_ms: u64) {
     local.ask(Op::Configure(settings)).unwrap();
 }
 
-fn set_queue(local: &mut Local, discipline: &str) {
+pub(crate) fn set_queue(local: &mut Local, discipline: &str) {
     let mut settings = QueueSettings::default();
     settings.discipline = Some(discipline.to_owned());
     local.ask(Op::ConfigureQueue(settings)).unwrap();
@@ -39,32 +37,25 @@ fn batch_silence_ms(local: &Local) -> Value {
 }
 
 /// Returns a job whose tasks each fill a machine.
-fn wide(count: u32, run: Value) -> Value {
+pub(crate) fn wide(count: u32, run: Value) -> Value {
     let mut job = script(count, run);
     job["limit"] = json!({ "cpu": 4, "ram": 256 });
     job
 }
 
-fn machine(local: &Local, job: &str) -> MachineId {
+pub(crate) fn machine(local: &Local, job: &str) -> MachineId {
     local.job(job).tasks[0].phase.place().unwrap().machine
 }
 
-fn incarnation(local: &Local, job: &str) -> Option<Incarnation> {
+pub(crate) fn incarnation(local: &Local, job: &str) -> Option<Incarnation> {
     local.job(job).tasks[0].phase.place().map(|place| place.incarnation)
 }
 
-fn cut_off(local: &mut Local, machine: MachineId, is_cut_off: bool) {
+pub(crate) fn cut_off(local: &mut Local, machine: MachineId, is_cut_off: bool) {
     local.machines.cut_off[machine.index()] = is_cut_off;
 }
 
-fn is_alive(local: &Local, machine: MachineId, incarnation: Incarnation) -> bool {
-    local.machines.all[machine.index()]
-        .machine()
-        .alive()
-        .any(|task| task.incarnation == incarnation)
-}
-
-fn wait_ms(local: &mut Local, ms: u64) {
+pub(crate) fn wait_ms(local: &mut Local, ms: u64) {
     (0..ms / 500).for_each(|_| local.tick(500));
     assert_eq!(local.state().faults(), []);
 }
@@ -125,76 +116,6 @@ fn the_general_silence_governs_batch_tasks_unless_their_own_is_set() {
     let mut older = crate::faults::under_rules_4();
     older.own(Op::Adopt { rules: 5 });
     assert!(set(&mut older, "batch_silent_after_ms", json!(60_000)).is_err());
-}
-
-/// Returns a full cell under fair share, in which task 0 of `train` has been given up on its silent machine.
-fn with_lost_task(run: Value) -> (Local, MachineId, Incarnation) {
-    let mut local = Local::newest();
-    set_queue(&mut local, "fair-share");
-    start(&mut local, "train", wide(4, run));
-    let (silent, first) = (machine(&local, "train"), incarnation(&local, "train").unwrap());
-    cut_off(&mut local, silent, true);
-    local.run_until(20_000, |local| local.count("train", "pending") == 1);
-    (local, silent, first)
-}
-
-#[test]
-fn a_copy_that_returns_before_its_replacement_starts_is_kept() {
-    let (mut local, silent, first) = with_lost_task(json!({}));
-    let read = State::from_bytes(&local.state().to_bytes()).unwrap();
-    assert_eq!(read.hash(), local.state().hash());
-    local.another_leads(2, 0);
-    wait_ms(&mut local, 30_000);
-
-    cut_off(&mut local, silent, false);
-    wait_ms(&mut local, 10_000);
-    assert_eq!(incarnation(&local, "train"), Some(first));
-    assert!(is_alive(&local, silent, first));
-    assert_eq!((local.count("train", "running"), local.job("train").disrupted()), (4, 0));
-
-    // The owner pays once for the whole run, like for the three other tasks.
-    let since = local.job("train").tasks[0].phase.place().unwrap().since;
-    let core_ms = local.state().past_usage(local.now())["ann"].amounts()[0] / 1000.0;
-    let expected = 16.0 * f64::from(u32::try_from(local.now().since_ms(since)).unwrap());
-    assert!((core_ms / expected - 1.0).abs() < 0.001, "{core_ms} instead of {expected}");
-}
-
-#[test]
-fn a_copy_that_has_ended_during_the_silence_counts() {
-    let (mut local, silent, first) = with_lost_task(json!({}));
-    let finish = borglet_agent::Input::Task(first, TaskEvent::Exited(ExitCause::Finished));
-    let now_ms = local.now().0;
-    local.machines.all[silent.index()].input(now_ms, finish, &|_| unreachable!("nothing starts"));
-    cut_off(&mut local, silent, false);
-    local.run_until(10_000, |local| local.count("train", "finished") == 1);
-    assert_eq!(local.job("train").tasks[0].placed_count, 1);
-}
-
-#[test]
-fn a_copy_is_stopped_if_it_was_replaced_restarted_updated_or_killed() {
-    let first_task = || Some(BTreeSet::from([0]));
-    let changes: [&dyn Fn(&mut Local); 4] = [
-        &|local| {
-            local.add_machine(0, "a");
-            local.run_until(10_000, |local| local.count("train", "running") == 4);
-        },
-        &|local| {
-            let restart =
-                Op::Restart { job: "train".to_owned(), indexes: first_task(), leaves_data: false };
-            local.ask(restart).unwrap();
-        },
-        &|local| _ = local.apply("train", wide(4, json!({ "command": ["other"] }))).unwrap(),
-        &|local| {
-            _ = local.ask(Op::Kill { job: "train".to_owned(), indexes: first_task() }).unwrap()
-        },
-    ];
-    for (number, change) in changes.iter().enumerate() {
-        let (mut local, silent, first) = with_lost_task(json!({}));
-        change(&mut local);
-        cut_off(&mut local, silent, false);
-        local.run_until(10_000, |local| !is_alive(local, silent, first));
-        assert_ne!(incarnation(&local, "train"), Some(first), "change {number}");
-    }
 }
 
 fn cordon(local: &mut Local, machine: MachineId, deadline_in_ms: Option<u64>) {

@@ -16,6 +16,7 @@ mod outside;
 mod queue;
 mod quota;
 mod releases;
+mod returns;
 mod scaling;
 mod scripts;
 mod search;

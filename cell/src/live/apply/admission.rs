@@ -256,7 +256,7 @@ impl State {
     }
 
     /// Returns how many more tasks `run.max_running` lets a job have admitted; below 0 after it was lowered.
-    fn running_left(&self, job: &JobRecord) -> i64 {
+    pub(super) fn running_left(&self, job: &JobRecord) -> i64 {
         let most = job.spec.run.extended().max_running.unwrap_or(u32::MAX);
         i64::from(most) - i64::try_from(self.admitted_count(job)).unwrap_or(i64::MAX)
     }

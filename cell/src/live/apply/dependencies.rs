@@ -23,6 +23,7 @@ impl State {
     /// Lets the jobs go on for which the end of this one is enough.
     pub(super) fn release_dependents(&mut self, context: &mut Context, slot: JobId) {
         let uid = self.job_at(slot).uid;
+        let mut has_released = false;
         for dependent in self.dependents.get(&uid).cloned().unwrap_or_default() {
             let Some(&other) = self.slots.get(&dependent) else { continue };
             let job = self.job_at(other);
@@ -31,7 +32,11 @@ impl State {
             {
                 self.set_predecessors(other, &job.waits_for - &BTreeSet::from([uid]));
                 context.change(Change::Job(other));
+                has_released = true;
             }
+        }
+        if has_released {
+            self.forget_lost_runs_of(slot);
         }
     }
 

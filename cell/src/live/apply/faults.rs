@@ -9,7 +9,7 @@ use crate::borglet::ExitCause;
 use crate::ending::{CellFault, EndCause, EndFacts};
 use crate::id::TaskId;
 use crate::live::past::LastRun;
-use crate::live::{EvictCause, Left, Phase, Place, State, TaskStep, UNSET};
+use crate::live::{EvictCause, Left, Phase, Place, State, TaskRecord, TaskStep, UNSET};
 
 /// Number of runs in a row that a shortage of memory or disk space may end before the task counts as its cause. Without
 /// such a bound, two tasks that do not fit together could evict each other for ever. Our choice.
@@ -79,6 +79,10 @@ impl State {
         }
         let is_failed_start = matches!(exit, ExitCause::StartFailed { .. });
         let Some(fault) = context.facts_of(&place).fault else {
+            if *exit != ExitCause::Finished && !is_failed_start && self.has_silent_peer(id) {
+                self.evict_with_gang(context, id, place);
+                return true;
+            }
             return is_failed_start && self.try_another_start(context, id, place, exit);
         };
 
@@ -95,6 +99,27 @@ impl State {
         }
         self.evict_after_fault(context, id, place, fault, wait_ms);
         true
+    }
+
+    /// Returns whether a task's gang has a task on a silent machine, and may run again. The gang is left running during the
+    /// silence, and most programs fail when a peer stops answering.
+    fn has_silent_peer(&self, id: TaskId) -> bool {
+        let job = self.job_at(id.job);
+        let is_silent = |task: &TaskRecord| matches!(task.phase, Phase::Running { place, .. } if self.machine_at(place.machine).is_down());
+        let is_waited_for = self.rules >= 6 && job.spec.run.gang && job.is_batch();
+        is_waited_for
+            && !job.spec.run.extended().at_most_once
+            && (0..)
+                .zip(&job.tasks)
+                .any(|(position, task)| position != id.position && is_silent(task))
+    }
+
+    fn evict_with_gang(&mut self, context: &mut Context, id: TaskId, place: Place) {
+        let cause = EvictCause::GangBroken;
+        self.note_end(context, id, place, EndCause::Evicted(cause));
+        // In a gang that can go on without the task, the task would otherwise fail and start in a tight loop.
+        self.requeue(context, id, Left::Evicted(cause), self.back_off_ms(1), true);
+        self.task_event_at(context, id, Some(place), TaskStep::Evicted(cause));
     }
 
     fn evict_after_fault(

@@ -32,9 +32,7 @@ impl State {
         }
         trial.start_gang(&mut own, slot);
         *self = trial;
-        context.applied.events.append(&mut own.applied.events);
-        context.applied.changes.append(&mut own.applied.changes);
-        context.unblocked.append(&mut own.unblocked);
+        context.append(own);
         Ok(())
     }
 
@@ -127,11 +125,14 @@ impl State {
         }
         for slot in touched {
             let job = self.job_at(slot);
+            let tasks = (0..).take(job.tasks.len()).map(|position| TaskId { job: slot, position });
             if job.is_lost_gang() || job.has_released_its_nodes() {
-                for position in (0..).take(job.tasks.len()) {
-                    self.stop(context, TaskId { job: slot, position }, AfterStop::Die);
+                for id in tasks {
+                    self.remember_lost_run(id, true);
+                    self.stop(context, id, AfterStop::Die);
                 }
             } else if job.is_broken_gang() || (self.has_rules_4() && job.misses_finished_tasks()) {
+                tasks.for_each(|id| self.remember_lost_run(id, false));
                 self.restart_gang(context, slot);
             } else if self.has_rules_4() {
                 // The task that the others waited for may have gone.

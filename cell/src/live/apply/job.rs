@@ -362,12 +362,17 @@ impl State {
         name: &str,
         indexes: Option<&BTreeSet<u32>>,
     ) -> Outcome {
-        let slot = self.living(name)?;
+        let slot = self.slot_named(name)?;
+        let has_ended = self.job_at(slot).ended.is_some();
+        // A job that has failed with a silent machine may still run there.
+        if !has_ended || !self.has_lost_runs(slot) {
+            self.living(name)?;
+        }
         self.may_change(user, &self.job_at(slot).spec.user)?;
         let count = self.job_at(slot).tasks.len();
         let count = u32::try_from(count).expect("a job has fewer than 2^32 tasks");
         self.check_indexes(slot, indexes, count)?;
-        if indexes.is_none() {
+        if indexes.is_none() && !has_ended {
             self.change_job(slot, |job| job.is_killed = true);
         }
         if let Some(indexes) = indexes {
@@ -375,7 +380,9 @@ impl State {
         }
         for position in 0..count {
             if indexes.is_none_or(|indexes| indexes.contains(&position)) {
-                self.stop(context, TaskId { job: slot, position }, AfterStop::Die);
+                let id = TaskId { job: slot, position };
+                self.forget_lost_run(id);
+                self.stop(context, id, AfterStop::Die);
             }
         }
         // A job without tasks has no last one to end it.

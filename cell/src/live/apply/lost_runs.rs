@@ -4,17 +4,20 @@
 //! heard of any eviction, and the state can take the eviction back if no replacement has started. The borglet's next report
 //! tells whether the task still runs, has ended meanwhile, or is gone.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::Context;
-use crate::borglet::{Incarnation, TaskKey};
-use crate::id::{MachineId, TaskId};
+use crate::borglet::TaskKey;
+use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, TaskState};
+use crate::live::charge::{band_of, charge_of};
 use crate::live::outcome::{Change, TaskStep};
 use crate::live::ports::When;
-use crate::live::{AfterStop, EvictCause, Phase, Place, State, Timestamp};
+use crate::live::script::StepEndpoint;
+use crate::live::{AfterStop, Envelope, EvictCause, Phase, Place, State, Timestamp};
 use crate::resources::Resources;
 
 /// Maximum number of runs that are remembered. Our limit: they are all part of one hashed record.
@@ -33,16 +36,27 @@ pub(crate) struct LostRun {
     reservation: Option<Resources>,
     /// Whether the batch queue has charged the owner for the run until `lost_at`.
     is_charged: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    step_endpoint: Option<StepEndpoint>,
+    /// The number that the next job was to get, if the loss has ended the task for good. Only its owner can replace such a
+    /// task, and any later job of the owner may be that replacement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    died_before_job: Option<u64>,
 }
 
 impl State {
-    /// Remembers the run of a task that is about to be evicted from a silent machine.
-    pub(super) fn remember_lost_run(&mut self, id: TaskId) {
-        let (job, record) = (self.job_at(id.job), self.record(id));
+    /// Remembers the run of a task or an alloc that is about to be taken off a silent machine, if it holds batch work.
+    /// `dies` says whether the task will end instead of waiting for another place.
+    pub(super) fn remember_lost_run(&mut self, id: TaskId, dies: bool) {
+        let record = self.record(id);
         let Phase::Running { place, started_at, .. } = record.phase else { return };
-        // The rest of a gang is stopped, and the alloc around a task is gone.
-        let can_return = job.is_batch() && !job.spec.run.gang && job.alloc_set.is_none();
-        if self.rules < 6 || !can_return || self.extended.lost_runs.len() >= LOST_RUN_COUNT_MAX {
+        let inside = self.envelopes.get(&id).into_iter().flat_map(|alloc| &alloc.tasks);
+        let has_batch_work = inside.chain([&id]).any(|task| self.job_at(task.job).is_batch());
+        if self.rules < 6
+            || !has_batch_work
+            || !self.machine_at(place.machine).is_down()
+            || self.extended.lost_runs.len() >= LOST_RUN_COUNT_MAX
+        {
             return;
         }
         let run = LostRun {
@@ -54,6 +68,8 @@ impl State {
             limit: record.limit,
             reservation: record.reservation,
             is_charged: self.charges_runs_of(id.job),
+            step_endpoint: record.step_endpoint().cloned(),
+            died_before_job: dies.then_some(self.next_uid),
         };
         Arc::make_mut(&mut self.extended).lost_runs.insert(place.incarnation, run);
     }
@@ -63,7 +79,7 @@ impl State {
         self.take_lost_runs(|state, run| state.unreplaced_task(run).is_none());
     }
 
-    /// Forgets the lost run of a task that a user has told to start again.
+    /// Forgets the lost run of a task that a user has killed or told to start again.
     pub(super) fn forget_lost_run(&mut self, id: TaskId) {
         let Some(run) = self.record(id).last_run() else { return };
         let incarnation = run.incarnation;
@@ -72,21 +88,75 @@ impl State {
         }
     }
 
+    /// Returns whether a task of a job may still come back with its machine.
+    pub(super) fn has_lost_runs(&self, slot: JobId) -> bool {
+        let uid = self.job_at(slot).uid;
+        self.extended.lost_runs.values().any(|run| run.task.job == uid)
+    }
+
+    /// Makes the end of a job final.
+    pub(super) fn forget_lost_runs_of(&mut self, slot: JobId) {
+        let uid = self.job_at(slot).uid;
+        self.take_lost_runs(|_, run| run.task.job == uid);
+    }
+
     /// Puts the tasks that were lost on a machine back there, unless their replacements have started.
     pub(super) fn take_back_lost_runs(&mut self, context: &mut Context, machine: MachineId) {
+        let mut gangs: BTreeMap<JobId, Vec<LostRun>> = BTreeMap::new();
+        // An alloc was placed before the tasks in it, so it comes first.
         for run in self.take_lost_runs(|_, run| run.place.machine == machine) {
             let Some(id) = self.unreplaced_task(&run) else { continue };
-            if !self.may_come_back(id, &run) {
-                continue;
+            if self.job_at(id.job).spec.run.gang {
+                gangs.entry(id.job).or_default().push(run);
+            } else {
+                self.take_back(context, &run);
             }
+        }
+        for (slot, runs) in gangs {
+            self.take_back_gang(context, slot, runs);
+        }
+    }
+
+    /// Puts the lost tasks of a gang back, if the gang can then go on. That includes its tasks on machines that are still
+    /// silent, because the machines behind one switch are not heard again at the same moment.
+    fn take_back_gang(&mut self, context: &mut Context, slot: JobId, mut runs: Vec<LostRun>) {
+        let uid = self.job_at(slot).uid;
+        let mut trial = self.clone();
+        let mut trial_context = Context::new(context.index);
+        runs.extend(trial.take_lost_runs(|_, run| run.task.job == uid));
+        runs.retain(|run| trial.take_back(&mut trial_context, run));
+
+        let job = trial.job_at(slot);
+        // The tasks know the address of the first one, so that must not have started again.
+        let has_its_first_task = |run: &LostRun| matches!(job.tasks[0].phase, Phase::Running { place, .. } if place.since <= run.place.since);
+        let is_whole = !job.is_broken_gang() && !job.is_lost_gang() && !job.misses_finished_tasks();
+        if is_whole && !runs.is_empty() && runs.iter().all(has_its_first_task) {
+            *self = trial;
+            context.append(trial_context);
+        }
+    }
+
+    /// Puts one task back, and returns whether that was possible.
+    fn take_back(&mut self, context: &mut Context, run: &LostRun) -> bool {
+        let Some(id) = self.unreplaced_task(run).filter(|&id| self.may_come_back(id, run)) else {
+            return false;
+        };
+        if let Some(later_uid) = run.died_before_job {
+            if !self.may_live_again(id, later_uid) {
+                return false;
+            }
+            self.undo_death(context, id);
+        } else {
             if matches!(self.record(id).phase, Phase::Assigned(_)) {
                 self.stop(context, id, AfterStop::Requeue(EvictCause::MachineLost));
             }
             // The task's quota, or its turn in an array, may have gone to another task.
-            if self.is_eligible(run.task, self.now) {
-                self.resume(context, id, &run);
+            if !self.is_eligible(run.task, self.now) {
+                return false;
             }
         }
+        self.resume(context, id, run);
+        true
     }
 
     fn take_lost_runs(&mut self, is_taken: impl Fn(&Self, &LostRun) -> bool) -> Vec<LostRun> {
@@ -101,16 +171,20 @@ impl State {
     /// Returns the task of a lost run, if it has not been started since and would run the same program.
     fn unreplaced_task(&self, run: &LostRun) -> Option<TaskId> {
         let id = self.task_id(run.task)?;
-        let record = self.record(id);
-        let last_incarnation: Option<Incarnation> = record.last_run().map(|last| last.incarnation);
-        let is_unreplaced = matches!(record.phase, Phase::Waiting { .. } | Phase::Assigned(_))
-            && last_incarnation == Some(run.place.incarnation);
-        let is_current =
-            run.version >= self.job_at(id.job).restart_below && record.limit == run.limit;
-        (is_unreplaced && is_current).then_some(id)
+        let (job, record) = (self.job_at(id.job), self.record(id));
+        let is_as_left = match record.phase {
+            Phase::Waiting { .. } | Phase::Assigned(_) => run.died_before_job.is_none(),
+            Phase::Dead { .. } => run.died_before_job.is_some() && id.position < job.spec.count,
+            Phase::Running { .. } | Phase::Stopping { .. } => false,
+        };
+        // An alloc has no runs.
+        let is_last_run = !self.is_task(id)
+            || record.last_run().is_some_and(|last| last.incarnation == run.place.incarnation);
+        let is_current = run.version >= job.restart_below && record.limit == run.limit;
+        (is_as_left && is_last_run && is_current).then_some(id)
     }
 
-    /// Returns whether a lost run still keeps the rules of its machine and its job.
+    /// Returns whether a lost run still keeps the rules of its machine, its alloc and its job.
     fn may_come_back(&self, id: TaskId, run: &LostRun) -> bool {
         let machine = run.place.machine;
         let record = self.machine_at(machine);
@@ -118,31 +192,71 @@ impl State {
             || self
                 .cordon(machine)
                 .is_some_and(|cordon| cordon.deadline.is_none_or(|deadline| self.now < deadline));
+        if record.is_removed || !lets_tasks_finish || !self.is_host_back(id, &run.place) {
+            return false;
+        }
 
         let mut need = self.need(id, run.place.gpu_devices);
         need.reservation = run.reservation.unwrap_or(run.limit);
         let size = self.size(run.place.on);
-        let has_room = record.present.lacks(&need, &size).is_none()
-            && record.future.lacks(&need, &size).is_none();
+        let has_room = self.accounts(run.place.on).is_some_and(|(present, future)| {
+            present.lacks(&need, &size).is_none() && future.lacks(&need, &size).is_none()
+        });
 
         let other_place = self.task_place(id).map(|place| place.machine);
-        lets_tasks_finish
-            && has_room
+        has_room
             && self.home(id).is_none_or(|home| home == machine)
             && self.check_own_rules(id.job, machine, other_place).is_ok()
             && !self.lacks_port(id, machine, When::Now, &[])
     }
 
-    /// Undoes the eviction of a waiting task.
+    /// Returns whether the alloc around a lost run, if there was one, is in its old place.
+    fn is_host_back(&self, id: TaskId, place: &Place) -> bool {
+        let alloc_set = self.cell.job(id.job).alloc_set;
+        let Host::Alloc(alloc) = place.on else { return alloc_set.is_none() };
+        alloc_set == Some(alloc.job)
+            && self.has_task(alloc)
+            && matches!(self.record(alloc).phase, Phase::Running { place: around, .. }
+                if around.machine == place.machine && around.incarnation < place.incarnation)
+    }
+
+    /// Returns whether a task that died with its machine has no replacement, and still has its quota and its turn.
+    fn may_live_again(&self, id: TaskId, later_uid: u64) -> bool {
+        let job = self.job_at(id.job);
+        let owner = &job.spec.user;
+        let mut later_jobs = self.slots.range(later_uid..).map(|(_, &slot)| self.job_at(slot));
+        let charge = charge_of(&job.spec, id.position);
+        !later_jobs.any(|later| later.spec.user == *owner)
+            && !self.waits_for_quota(job.uid)
+            && self.running_left(job) > 0
+            && self.may_have_more_tasks(owner, 1).is_ok()
+            && self.is_within_quota(owner, band_of(&job.spec), charge).is_ok()
+    }
+
+    /// Lets a task that died with its machine wait again, with all of its record.
+    fn undo_death(&mut self, context: &mut Context, id: TaskId) {
+        self.undo_end(id.job);
+        let phase = Phase::Waiting { since: self.now, not_before: self.now, after: None };
+        self.change_task(id, |record| record.phase = phase);
+        self.count_living(id.job, 1);
+        context.change(Change::Job(id.job));
+    }
+
+    /// Undoes the eviction of a waiting task or alloc.
     fn resume(&mut self, context: &mut Context, id: TaskId, run: &LostRun) {
         let LostRun { place, started_at, reservation, .. } = *run;
+        let is_task = self.is_task(id);
         self.waiting.remove(&self.queue_place(id));
         self.change_task(id, |record| {
             record.phase = Phase::Running { place, started_at, is_healthy: true };
             record.reservation = reservation;
-            let past = record.past_mut();
-            past.last_run = None;
-            past.run_count = past.run_count.saturating_sub(started_at.is_some().into());
+            if is_task {
+                let past = record.past_mut();
+                past.last_run = None;
+                past.run_count = past.run_count.saturating_sub(started_at.is_some().into());
+                past.step_endpoint =
+                    run.step_endpoint.clone().map(|endpoint| (place.incarnation, endpoint));
+            }
         });
         if run.is_charged {
             self.refund_run(id, run.lost_at);
@@ -155,12 +269,19 @@ impl State {
         let tasks = &mut self.machines[place.machine.index()].tasks;
         let position = tasks.partition_point(|&(other, _)| other < place.incarnation);
         tasks.insert(position, (place.incarnation, id));
-        self.running_count += 1;
+        if let Host::Alloc(alloc) = place.on {
+            self.envelopes.get_mut(&alloc).expect("the alloc is back").tasks.insert(id);
+        }
+        if is_task {
+            self.running_count += 1;
+            self.touch(context, id, &place);
+        } else {
+            self.envelopes.insert(id, Envelope::default());
+        }
         self.count_on_machine(id, place.machine, 1);
 
-        self.update_view(id, TaskState::Running { on: Some(Host::Machine(place.machine)) });
+        self.update_view(id, TaskState::Running { on: Some(place.on) });
         context.change(Change::Placed(id));
-        self.touch(context, id, &place);
         self.task_event(context, id, TaskStep::Scheduled);
         if started_at.is_some() {
             self.set_disrupted(id, false);

@@ -73,6 +73,13 @@ impl Context {
     fn change(&mut self, change: Change) {
         self.applied.changes.push(change);
     }
+
+    /// Takes over what has happened on a copy of the state, which then replaces the state.
+    fn append(&mut self, mut trial: Self) {
+        self.applied.events.append(&mut trial.applied.events);
+        self.applied.changes.append(&mut trial.applied.changes);
+        self.unblocked.append(&mut trial.unblocked);
+    }
 }
 
 impl State {

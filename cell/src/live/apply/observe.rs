@@ -218,15 +218,21 @@ impl State {
 
     /// Iterates over the machines that a task's constraints and limit allow, whatever their state and their other tasks.
     pub(super) fn possible_machines(&self, id: TaskId) -> impl Iterator<Item = MachineId> {
+        let is_possible = self.is_possible_for(id);
+        self.machines().map(|(machine, _)| machine).filter(move |&machine| is_possible(machine))
+    }
+
+    /// Returns the test behind [`State::possible_machines`].
+    pub(in crate::live) fn is_possible_for(&self, id: TaskId) -> impl Fn(MachineId) -> bool {
         // Any devices will do on an empty machine, so the first ones are as good as others.
         let need =
             self.need(id, u16::MAX.checked_shr(16 - self.record(id).limit.gpu.count).unwrap_or(0));
         let constraints = &self.cell.job(id.job).constraints;
-        self.machines().map(|(machine, _)| machine).filter(move |&machine| {
+        move |machine| {
             let there = self.cell.machine(machine);
             constraints.iter().all(|constraint| constraint.allows(&there.attributes))
                 && Account::default().lacks(&need, &Size::of_machine(&there.capacity)).is_none()
-        })
+        }
     }
 
     pub(super) fn evict(
@@ -295,6 +301,9 @@ impl State {
             return false;
         }
         self.allowance = (allowed.saturating_sub(count * 1000), self.now);
+        if !self.is_task(id) {
+            self.remember_lost_run(id, false);
+        }
         let inner = self.envelopes.get(&id).map(|envelope| envelope.tasks.clone());
         for task in inner.unwrap_or_default() {
             let place = *self.record(task).phase.place().expect("it is in the alloc");
@@ -305,17 +314,18 @@ impl State {
     }
 
     fn lose(&mut self, context: &mut Context, id: TaskId, place: Place) {
+        let dies = self.may_not_run_again(id, EvictCause::MachineLost);
         if matches!(self.record(id).phase, Phase::Running { .. }) {
+            self.remember_lost_run(id, dies);
             self.note_end(context, id, place, EndCause::Evicted(EvictCause::MachineLost));
         }
         match self.record(id).phase {
-            Phase::Running { .. } if self.may_not_run_again(id, EvictCause::MachineLost) => {
+            Phase::Running { .. } if dies => {
                 self.leave(context, id, place, true);
                 self.die_at(context, id, Some(place), not_again(EvictCause::MachineLost.name()));
                 self.after_leave(context, place);
             }
             Phase::Running { .. } => {
-                self.remember_lost_run(id);
                 self.leave(context, id, place, true);
                 self.requeue(context, id, Left::Evicted(EvictCause::MachineLost), 0, true);
                 let what = crate::live::What::Task {

@@ -125,10 +125,7 @@ impl State {
             true => self.check_sweep(&spec)?,
             false => self.is_within_quota(&spec.user, band_of(&spec), more)?,
         }
-        if let Some((at, _)) = self.job_at(slot).ended {
-            self.dead.remove(&(at, self.job_at(slot).uid));
-            self.change_job(slot, |job| (job.ended, job.is_killed) = (None, false));
-        }
+        self.undo_end(slot);
         for id in ids {
             if leaves_data {
                 self.leave_data(self.data_of(id));
@@ -141,6 +138,14 @@ impl State {
         let done = Done::Job { uid: job.uid, version: job.version };
         self.take_public_ports(context, &spec);
         Ok(done)
+    }
+
+    /// Makes a job a living one again, if it has ended.
+    pub(super) fn undo_end(&mut self, slot: JobId) {
+        if let Some((at, _)) = self.job_at(slot).ended {
+            self.dead.remove(&(at, self.job_at(slot).uid));
+            self.change_job(slot, |job| (job.ended, job.is_killed) = (None, false));
+        }
     }
 
     fn restart_task(&mut self, context: &mut Context, id: TaskId) {

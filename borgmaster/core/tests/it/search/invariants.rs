@@ -50,8 +50,8 @@ pub(super) struct Invariants {
     could_start_since: [BTreeMap<TaskKey, Timestamp>; 2],
     /// Tasks that had no reason to wait at the last look. Theirs may have ended just then, so a second look decides.
     suspects: BTreeSet<(TaskKey, usize)>,
-    /// The placements that ran at the last step, each with its job's size at its start.
-    running: BTreeMap<Incarnation, u32>,
+    /// The placements that have run so far, each with its job's size at its start. One that returns is not a new start.
+    started: BTreeMap<Incarnation, u32>,
     pub breaches: BTreeMap<Breach, String>,
 }
 
@@ -171,16 +171,17 @@ impl Invariants {
 
     /// A gang's tasks start together and with one size, and those of a sweep only within its limit.
     fn check_starts(&mut self, state: &State) {
-        let before = std::mem::take(&mut self.running);
         for (_, job) in state.jobs() {
             let running = (0..).zip(&job.tasks).filter_map(|(index, task)| {
                 let Phase::Running { place, .. } = task.phase else { return None };
                 Some((index, place.incarnation))
             });
             let running: Vec<(u32, Incarnation)> = running.collect();
-            let size_of = |it: &Incarnation| before.get(it).copied().unwrap_or(job.spec.count);
-            self.running.extend(running.iter().map(|(_, it)| (*it, size_of(it))));
-            let new_count = running.iter().filter(|it| !before.contains_key(&it.1)).count();
+            let new_count = running.iter().filter(|it| !self.started.contains_key(&it.1)).count();
+            for (_, incarnation) in &running {
+                self.started.entry(*incarnation).or_insert(job.spec.count);
+            }
+            let size_of = |incarnation: &Incarnation| self.started[incarnation];
             if let Some(breach) = gang_breach(job, &running, new_count, size_of) {
                 self.breach(state, breach, || format!("of {}, {running:?} run", job.name()));
             }

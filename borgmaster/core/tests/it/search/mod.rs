@@ -152,6 +152,36 @@ impl Episode {
         ));
     }
 
+    fn wait(&mut self, seconds: u64) {
+        for _ in 0..seconds * 1000 / TICK_MS {
+            self.local.tick(TICK_MS);
+            self.invariants.check(&self.local);
+        }
+        let faults = self.local.state().faults_since(&mut self.known);
+        assert_eq!(faults, [], "{}", self.steps.join("\n"));
+    }
+
+    /// Cuts a machine off until its tasks are given up. Returns the number of tasks that then come back with it.
+    fn lose_and_find_a_machine(&mut self) -> usize {
+        let machine = cell::MachineId(self.draw.of(&[0, 1, 2]));
+        let tasks = |local: &Local| local.state().machine_at(machine).tasks().to_vec();
+        let before = tasks(&self.local);
+        self.steps.push(format!("{} m{} is cut off", self.local.now().0, machine.0));
+        self.local.machines.cut_off[machine.index()] = true;
+        self.wait(15);
+        let step_count = self.draw.below(3);
+        self.run(step_count);
+
+        let left = tasks(&self.local);
+        self.steps.push(format!("{} all machines are heard", self.local.now().0));
+        self.local.machines.cut_off.fill(false);
+        self.wait(5);
+        tasks(&self.local)
+            .iter()
+            .filter(|task| before.contains(task) && !left.contains(task))
+            .count()
+    }
+
     fn run(&mut self, step_count: usize) {
         for number in 0..step_count {
             if self.draw.one_in(13) {
@@ -161,16 +191,7 @@ impl Episode {
             self.ask(op);
             let seconds =
                 if self.draw.below(8) == 0 { 180 } else { self.draw.of(&[0, 1, 3, 3, 12]) };
-            for _ in 0..seconds * 1000 / TICK_MS {
-                self.local.tick(TICK_MS);
-                self.invariants.check(&self.local);
-            }
-            assert_eq!(
-                self.local.state().faults_since(&mut self.known),
-                [],
-                "{}",
-                self.steps.join("\n")
-            );
+            self.wait(seconds);
         }
         let state = self.local.state();
         assert_eq!(State::from_bytes(&state.to_bytes()).unwrap().faults(), []);
@@ -202,6 +223,21 @@ fn no_user_finds_a_way_around_the_invariants() {
         );
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn tasks_that_come_back_with_a_machine_keep_the_invariants() {
+    let mut returned_count = 0;
+    for seed in seeds().into_iter().step_by(2) {
+        let mut episode = Episode::new(seed, RULES_NEWEST);
+        for _ in 0..3 {
+            episode.run(STEP_COUNT / 8);
+            returned_count += episode.lose_and_find_a_machine();
+        }
+        let breaches = &episode.invariants.breaches;
+        assert!(breaches.is_empty(), "{}\nseed {seed}: {breaches:?}", episode.steps.join("\n"));
+    }
+    assert!(returned_count >= 5, "{returned_count}");
 }
 
 /// Version 3 of the rules has the faults that an operator's trial met by hand, so the search has to meet them too.
