@@ -241,10 +241,10 @@ fn a_gang_that_could_not_start_again_waits_for_its_machine() {
 
 #[test]
 fn a_gang_stops_waiting_for_a_spare_machine_another_job_or_a_drain() {
-    let changes: [&dyn Fn(&mut Local, MachineId); 3] = [
-        &|local, _| local.add_machine(0, "a"),
-        &|local, _| _ = local.apply("other", wide(1, json!({}))).unwrap(),
-        &|local, silent| _ = local.ask(Op::Drain { machine: format!("m{}", silent.0) }).unwrap(),
+    let changes: [fn(&mut Local, MachineId); 3] = [
+        |local, _| local.add_machine(0, "a"),
+        |local, _| _ = local.apply("other", wide(1, json!({}))).unwrap(),
+        |local, silent| _ = local.ask(Op::Drain { machine: format!("m{}", silent.0) }).unwrap(),
     ];
     for change in changes {
         let (mut local, silent, before) = with_silent_gang(json!({}));
