@@ -42,7 +42,7 @@ pub(crate) struct LogsArgs {
     /// The output continues across restarts and moves to other machines.
     #[arg(long, short)]
     follow: bool,
-    /// Print only the last LINES lines of a task, both streams together
+    /// Print only the last LINES lines of a task's log, or of each output file of a script
     #[arg(long, value_name = "LINES")]
     tail: Option<u64>,
     /// Print only the last BYTES bytes of each stream

@@ -49,15 +49,21 @@ impl Outline {
 fn script_of(command: &[OsString]) -> Option<&str> {
     const INTERPRETERS: [&str; 10] =
         ["sh", "bash", "zsh", "python", "perl", "ruby", "node", "julia", "Rscript", "octave"];
-    let program = std::path::Path::new(&command[0]).file_name()?.to_str()?;
-    let name = program.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
-    if !INTERPRETERS.contains(&name) {
-        return None;
-    }
+    const SUFFIXES: [&str; 7] = [".sh", ".py", ".pl", ".rb", ".js", ".jl", ".R"];
     let arguments = command[1..].iter().map_while(|argument| argument.to_str());
     let mut before_code = arguments.take_while(|argument| *argument != "-c");
+    // The name finds a script behind the values of options, and behind wrappers such as `uv run`.
+    let has_suffix = |argument: &&str| SUFFIXES.iter().any(|suffix| argument.ends_with(suffix));
+    let module = before_code.clone().skip_while(|argument| *argument != "-m").nth(1);
+    let program = std::path::Path::new(&command[0]).file_name()?.to_str()?;
+    let name = program.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
     before_code
-        .find(|argument| !argument.starts_with('-'))
+        .clone()
+        .find(has_suffix)
+        .or(module.filter(|_| name == "python"))
+        .or_else(|| {
+            before_code.find(|argument| INTERPRETERS.contains(&name) && !argument.starts_with('-'))
+        })
         .filter(|script| !script.contains(char::is_whitespace))
 }
 
@@ -361,6 +367,12 @@ mod tests {
             outline(&["/bin/python3.13", "-m", "watch"]),
             outline(&["/bin/python3.13", "-m", "train"])
         );
+        for before in
+            ["python3 -W ignore", "python -X dev -m", "uv run", "apptainer exec a.sif python"]
+        {
+            let with = |script| outline(&before.split(' ').chain([script]).collect::<Vec<_>>());
+            assert_ne!(with("watch.py"), with("train.py"), "{before}");
+        }
         assert_eq!(outline(&["bash", "part-1.sh"]), outline(&["bash", "part-12.sh"]));
         assert_eq!(
             outline(&["python", "fit.py", "a.csv"]),

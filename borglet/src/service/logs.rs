@@ -1,8 +1,9 @@
 //! Sends what a task wrote, and with `follow` what it writes until it ends.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use callers::Caller;
@@ -12,6 +13,7 @@ use proto::node::{LogsQuery, Run, Runs, RunsQuery};
 use proto::wire;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -96,7 +98,8 @@ impl Service {
         sender: &Sender,
     ) -> Result<(), Status> {
         let incarnation = record.task.incarnation;
-        let is_script = crate::script::paths(&record.task).is_some();
+        let threads = crate::script::paths(&record.task).map(|_| threads_of(&record.task.user));
+        let threads = threads.as_ref();
         let mut written: Option<Written> = None;
         loop {
             // Ask before reading: if the task has ended, this round reads all that it wrote.
@@ -105,7 +108,7 @@ impl Service {
                 None => {
                     let (folder, begin) = (self.folder_of(incarnation).await?, begin(query));
                     let (host, record) = (Arc::clone(&self.host), record.clone());
-                    reading_output(is_script, move || {
+                    reading_output(threads, move || {
                         Written::open(
                             folder,
                             OutputFiles::of(&record, host.hidden.folders()),
@@ -115,11 +118,11 @@ impl Service {
                     .await?
                 }
                 Some(mut written) => {
-                    reading_output(is_script, move || written.look().map(|()| written)).await?
+                    reading_output(threads, move || written.look().map(|()| written)).await?
                 }
             };
             loop {
-                let (read_on, pieces) = reading_output(is_script, move || {
+                let (read_on, pieces) = reading_output(threads, move || {
                     let pieces = open.read()?;
                     Ok((open, pieces))
                 })
@@ -160,26 +163,35 @@ async fn reading<T: Send + 'static>(
     spawn_blocking(read).await.map_err(internal)?.map_err(internal)
 }
 
+/// Returns the permits for reading the output files of a user's scripts. Each user has their own, so that one user's hanging
+/// file system does not keep others from their logs.
+fn threads_of(user: &str) -> Arc<Semaphore> {
+    const THREAD_COUNT_MAX: usize = 16;
+    static BY_USER: Mutex<BTreeMap<String, Arc<Semaphore>>> = Mutex::new(BTreeMap::new());
+    let mut by_user = BY_USER.lock().unwrap_or_else(PoisonError::into_inner);
+    let threads = by_user.entry(user.to_owned());
+    Arc::clone(threads.or_insert_with(|| Arc::new(Semaphore::new(THREAD_COUNT_MAX))))
+}
+
 /// Does the same as [`reading`] for a task's output. The files of a script are on a shared file system, where a read may hang
-/// for ever, so those reads get a limited number of threads of their own.
+/// for ever, so those reads get a limited number of `threads` of their own.
 async fn reading_output<T: Send + 'static>(
-    is_script: bool,
+    threads: Option<&Arc<Semaphore>>,
     read: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
-    static THREADS: Semaphore = Semaphore::const_new(32);
     const PATIENCE: Duration = Duration::from_secs(30);
-    if !is_script {
-        return reading(read).await;
-    }
-    let in_turn = async {
-        let permit = THREADS.acquire().await.map_err(internal)?;
-        let read = on_own_thread(move || read().inspect(|_| drop(permit))).await;
-        read.flatten().map_err(internal)
-    };
-    let in_time = tokio::time::timeout(PATIENCE, in_turn).await;
-    in_time.map_err(|_| {
+    let Some(threads) = threads else { return reading(read).await };
+    let permit = timeout(PATIENCE, Arc::clone(threads).acquire_owned()).await.map_err(|_| {
+        Status::deadline_exceeded(
+            "earlier reads of this user's output files still hang on the machine",
+        )
+    })?;
+    let permit = permit.map_err(internal)?;
+    let read = on_own_thread(move || read().inspect(|_| drop(permit)));
+    let read = timeout(PATIENCE, read).await.map_err(|_| {
         Status::deadline_exceeded("the file system with the script's output does not answer")
-    })?
+    })?;
+    read.flatten().map_err(internal)
 }
 
 /// Returns the output that a query begins with. Ages count on this machine's clock, which also gave
