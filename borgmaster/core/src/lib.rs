@@ -563,19 +563,31 @@ impl Core {
     /// Processes a machine's report.
     fn heard(&mut self, now: Timestamp, heard: Heard, out: &mut Vec<Output>) {
         let Some(leader) = &mut self.leader else { return };
-        let Heard { machine, changed, missing, usages, ends, is_disk_full } = heard;
+        let Heard { machine, changed, mut missing, after_restart, usages, ends, is_disk_full } =
+            heard;
         if machine.index() >= self.state.cell().machines.len() {
             return;
         }
         let steady_ms = leader.clock.steady_ms();
-        leader.contacts.heard(machine, steady_ms, self.state.settings().silent_after_ms);
+        // A borglet starts every task that it does not know. So the machine stays down, and gets no orders, until the state has
+        // dropped the runs that the borglet has forgotten.
+        let mut forgotten = Vec::new();
+        if let Some(known) = after_restart {
+            forgotten = self.state.started_runs_on(machine);
+            forgotten.retain(|(_, incarnation)| !known.contains(incarnation));
+        }
+        if forgotten.is_empty() {
+            leader.contacts.heard(machine, steady_ms, self.state.settings().silent_after_ms);
+        }
+        missing.append(&mut forgotten);
         let condition =
             broken_machines::Condition { is_disk_full, has_all_tasks: missing.is_empty() };
         leader.broken_machines.heard(&self.state, machine, condition);
         leader.run_times.sample(&self.state, steady_ms, &usages);
-        // Clients of a service should not wait for the next tick to hear of its tasks.
-        let is_urgent =
-            changed.iter().any(|it| it.details.as_ref().is_some_and(|it| !it.ports.is_empty()));
+        // Clients of a service should not wait for the next tick to hear of its tasks. What has happened during a silence has to
+        // be in the log before the machine is up again.
+        let is_urgent = (self.state.rules() >= 6 && self.state.machine_at(machine).is_down())
+            || changed.iter().any(|it| it.details.as_ref().is_some_and(|it| !it.ports.is_empty()));
         for report in changed {
             if let Some(observation) = link::told(&self.state, &report) {
                 leader.seen.note(&self.state, observation);

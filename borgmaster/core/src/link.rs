@@ -8,8 +8,8 @@
 //! resiliency, the Borglet always reports its full state, but the link shards aggregate and
 //! compress this information by reporting only differences to the state machines".
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cell::MachineId;
@@ -31,6 +31,8 @@ pub struct Heard {
     pub changed: Vec<TaskReport>,
     /// Tasks that the machine was sent and does not have.
     pub missing: Vec<(TaskKey, Incarnation)>,
+    /// All placements that the machine has, if it is down and its borglet has started anew. It may then have lost its records.
+    pub after_restart: Option<BTreeSet<Incarnation>>,
     /// Usage of the running tasks, and for how long each has run.
     pub usages: Vec<UsageSample>,
     /// What the machine knows about its exited tasks.
@@ -226,7 +228,10 @@ impl LinkShard {
         }
         let (changed, missing, usages) = (Vec::new(), Vec::new(), Vec::new());
         let ExtendedReport { report, ends, is_disk_full } = report;
-        let mut heard = Heard { machine, changed, missing, usages, ends, is_disk_full };
+        let after_restart = (link.withheld == Some(Withheld::WhileDown) && report.needs_whole)
+            .then(|| report.tasks.iter().map(|task| task.incarnation).collect());
+        let mut heard =
+            Heard { machine, changed, missing, after_restart, usages, ends, is_disk_full };
         let before = std::mem::take(&mut link.reported);
         for task in &report.tasks {
             if task.state == ReportedState::Running {
@@ -430,7 +435,7 @@ pub(crate) fn is_news(state: &State, observation: &Observation) -> bool {
         | Phase::Stopping { .. }
         | Phase::Assigned(_)
         | Phase::Waiting { .. }
-        | Phase::Dead { .. } => false,
+        | Phase::Dead { .. } => state.ends_lost_run(observation),
     }
 }
 

@@ -62,7 +62,7 @@
 //! - Jobs may state their checkpoint interval, and a move then loses only the work since the last checkpoint.
 //! - A scheduler outside of the master may start a gang if the batch queue has no discipline.
 //! - Batch tasks have a silence limit of their own, and a copy that returns is kept if no replacement has started.
-//! - A task that fails while a machine of its gang is down is evicted.
+//! - A gang starts again if a task fails, or reaches its time limit, while a machine of the gang is down.
 //! - A machine may be cordoned, and a drain may wait for batch tasks.
 //! - A time limit can be changed by itself, and an administrator can extend it beyond the cell's limits.
 //! - A job avoids a machine on which its tasks fail quickly while they work elsewhere.

@@ -4,9 +4,9 @@
 //! would start from the beginning, beside a copy that may still write to the same files, so it has a limit of its own.
 
 use super::account::Account;
-use super::{JobRecord, Phase, Settings, State, Timestamp};
+use super::{JobRecord, Phase, Settings, State, TaskRecord, Timestamp};
 use crate::borglet::TaskKey;
-use crate::id::{MachineId, TaskId};
+use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, JobKind};
 use crate::resources::GPU_DEVICE;
 use crate::spec::RestartPolicy;
@@ -83,34 +83,54 @@ impl State {
         })
     }
 
+    /// Returns whether a job is a gang that is left running while one of its machines is silent, and that may start again.
+    pub(super) fn waits_as_gang(&self, slot: JobId) -> bool {
+        let job = self.job_at(slot);
+        self.rules >= 6
+            && job.spec.run.gang
+            && job.is_batch()
+            && !job.spec.run.extended().at_most_once
+    }
+
+    /// Returns whether such a gang could not go on without its tasks on silent machines.
+    pub(super) fn is_gang_broken_by_silence(&self, slot: JobId) -> bool {
+        if self.down_count == 0 || !self.waits_as_gang(slot) {
+            return false;
+        }
+        let job = self.job_at(slot);
+        let is_silent = |task: &&TaskRecord| matches!(task.phase, Phase::Running { place, .. } if self.machine_at(place.machine).is_down());
+        let runs = |task: &&TaskRecord| matches!(task.phase, Phase::Running { .. });
+        let silent_count = job.tasks.iter().filter(is_silent).count();
+        let heard_count = job.tasks.iter().filter(runs).count() - silent_count;
+        silent_count > 0
+            && heard_count > 0
+            && (job.tasks.first().filter(is_silent).is_some()
+                || heard_count < job.gang_min_left() as usize)
+    }
+
     /// Returns whether nobody would gain if the task of a gang were given up on its silent machine. That would stop the rest of
     /// the gang, which cannot be undone, although the gang could not start again and no other task needs its room.
     #[doc(hidden)]
     #[must_use]
     pub fn is_gang_better_left(&self, id: TaskId) -> bool {
         let job = self.job_at(id.job);
-        let run = &job.spec.run;
-        // These two fields promise that the task ends with its machine.
-        if !run.gang
+        // That field promises that the task ends with its machine.
+        if !self.is_gang_broken_by_silence(id.job)
             || !self.is_waited_for(id)
-            || run.stop_after_disconnect_seconds.is_some()
-            || run.extended().at_most_once
+            || job.spec.run.stop_after_disconnect_seconds.is_some()
         {
             return false;
         }
         let places = job.tasks.iter().filter_map(|task| task.phase.place());
         let mut heard: Vec<MachineId> = places.map(|place| place.machine).collect();
         heard.retain(|&machine| !self.machine_at(machine).is_down());
-        let breaks_the_gang = id.position == 0 || heard.len() < job.gang_min_left() as usize;
         let needs_the_room = |key: TaskKey| {
             self.is_eligible(key, self.now)
                 && self
                     .task_id(key)
                     .is_some_and(|other| heard.iter().copied().any(self.is_possible_for(other)))
         };
-        !heard.is_empty()
-            && breaks_the_gang
-            && !self.waiting().any(needs_the_room)
+        !self.waiting().any(needs_the_room)
             && !self.machines().any(|(machine, _)| self.could_take(machine, id))
     }
 

@@ -1,5 +1,6 @@
 //! No task is lost. A job keeps all its tasks until it is removed, and it is removed only after its
-//! end. A dead task stays dead, unless an update, a restart or a new machine brings it back.
+//! end. A dead task stays dead, unless an update, a restart or a new machine brings it back. A task that runs at most once
+//! may also come back with its own machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +15,13 @@ pub struct NoTaskLost {
     /// Number of tasks and whether the job has ended, by job.
     counts: BTreeMap<u64, (usize, bool)>,
     dead: BTreeSet<TaskKey>,
+}
+
+fn may_return(step: &Step<'_>, task: TaskKey) -> bool {
+    let mut commands = step.entry.into_iter().flat_map(|entry| &entry.commands);
+    step.state.rules() >= 6
+        && commands.any(|command| matches!(command.op, Op::Health { .. }))
+        && step.state.job_of(task.job).is_some_and(|job| job.spec.run.extended().at_most_once)
 }
 
 impl Invariant for NoTaskLost {
@@ -64,6 +72,9 @@ impl Invariant for NoTaskLost {
             if step.state.rules() >= 4
                 && step.state.job_of(task.job).is_some_and(|it| it.spec.run.gang)
             {
+                self.dead.remove(task);
+            }
+            if *what == TaskStep::Scheduled && may_return(step, *task) {
                 self.dead.remove(task);
             }
             let is_dead = self.dead.contains(task);

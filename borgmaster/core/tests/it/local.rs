@@ -138,6 +138,14 @@ impl Local {
         self.ask(Op::AddMachines { machines }).expect("added");
     }
 
+    /// Replaces the borglet of a machine without GPUs by one that has no records.
+    pub(crate) fn reinstall(&mut self, machine: MachineId) {
+        let capacity =
+            MachineCapacity { cpu_milli: 4000, ram_bytes: 4096, disk_bytes: 0, gpu_count: 0 };
+        let config = borglet_agent::Config { machine: format!("m{}", machine.0), capacity };
+        self.machines.all[machine.index()] = FakeBorglet::new(config, self.now);
+    }
+
     pub(crate) const fn now(&self) -> Timestamp {
         Timestamp(self.now)
     }

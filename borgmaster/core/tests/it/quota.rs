@@ -224,7 +224,10 @@ fn a_task_that_runs_at_most_once_fails_when_it_loses_its_machine_or_is_preempted
     local.machines.cut_off[lost.index()] = true;
     local.run_ms(20_000);
     let cause = local.state().task_status("once/0").unwrap().last_cause.unwrap();
-    assert!(cause.ends_with("it runs at most once, and was evicted: machine lost"), "{cause}");
+    assert!(
+        cause.contains("it runs at most once, and was evicted: machine lost; it may go on"),
+        "{cause}"
+    );
     start_with(&mut local, "web", json!({ "priority": 200, "count": 3 }));
     kill(&mut local, "web");
     assert_eq!((local.count("once", "failed"), running(&local, ["again"])), (3, [1]));

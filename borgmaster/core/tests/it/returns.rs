@@ -147,6 +147,25 @@ fn a_job_that_runs_at_most_once_does_not_start_again_if_its_machine_returns_empt
 }
 
 #[test]
+fn a_machine_that_has_lost_its_records_does_not_start_a_task_a_second_time() {
+    for silence_ms in [20_000, 400_000] {
+        let mut local = new_cell();
+        start(&mut local, "train", wide(1, json!({ "at_most_once": true })));
+        let (silent, first) = (machine(&local, "train"), incarnation(&local, "train").unwrap());
+        cut_off(&mut local, silent, true);
+        wait_ms(&mut local, silence_ms);
+        local.reinstall(silent);
+        cut_off(&mut local, silent, false);
+        for _ in 0..100 {
+            local.tick(100);
+            assert!(!is_alive(&local, silent, first));
+        }
+        assert_eq!(local.count("train", "failed"), 1);
+        assert!(!local.state().machine_at(silent).is_down());
+    }
+}
+
+#[test]
 fn a_failure_is_final_once_somebody_may_have_acted_on_it() {
     let stays_failed = |(mut local, silent, first): (Local, MachineId, Incarnation),
                         act: &dyn Fn(&mut Local)| {
@@ -289,6 +308,46 @@ fn a_task_that_fails_because_its_peer_is_silent_does_not_fail_the_gang() {
     assert_eq!(live_copies(&local, "train").len(), 4);
     local.happens("train", 0..1, &TaskEvent::Exited(ExitCause::Failed { code: 1 }));
     assert_eq!(local.run_to_end("train", 20_000), JobEnd::Failed);
+}
+
+/// Lets a task fail on a machine that is cut off.
+fn fail_unheard(local: &mut Local, silent: MachineId, incarnation: Incarnation) {
+    let exit = TaskEvent::Exited(ExitCause::Failed { code: 1 });
+    let now_ms = local.now().0;
+    let input = borglet_agent::Input::Task(incarnation, exit);
+    local.machines.all[silent.index()].input(now_ms, input, &|_| unreachable!("nothing starts"));
+}
+
+#[test]
+fn a_task_that_fails_on_the_silent_side_does_not_fail_the_gang() {
+    for run in [json!({}), json!({ "gang_min": 2 })] {
+        let (mut local, silent, before) = with_silent_gang(run);
+        fail_unheard(&mut local, silent, before[3]);
+        reconnect(&mut local, silent);
+        assert_eq!(live_copies(&local, "train").len(), 4);
+    }
+}
+
+#[test]
+fn a_gang_that_waits_until_its_time_limit_starts_again() {
+    let (mut local, silent, _) = with_silent_gang(json!({ "time_limit_seconds": 90 }));
+    wait_ms(&mut local, 60_000);
+    assert_eq!(local.count("train", "pending"), 4);
+    reconnect(&mut local, silent);
+    assert_eq!(live_copies(&local, "train").len(), 4);
+    assert_eq!(local.run_to_end("train", 100_000), JobEnd::Failed);
+}
+
+#[test]
+fn a_failure_counts_in_a_gang_that_can_do_without_its_silent_task() {
+    let mut local = new_cell();
+    start(&mut local, "train", wide(4, json!({ "gang": true, "gang_min": 2 })));
+    let silent = machine_of(&local, "train", 3);
+    cut_off(&mut local, silent, true);
+    wait_ms(&mut local, 20_000);
+    local.happens("train", 2..3, &TaskEvent::Exited(ExitCause::Failed { code: 3 }));
+    wait_ms(&mut local, 10_000);
+    assert_eq!(["failed", "running"].map(|phase| local.count("train", phase)), [1, 3]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use crate::borglet::ExitCause;
 use crate::ending::{CellFault, EndCause, EndFacts};
 use crate::id::TaskId;
 use crate::live::past::LastRun;
-use crate::live::{EvictCause, Left, Phase, Place, State, TaskRecord, TaskStep, UNSET};
+use crate::live::{EvictCause, Left, Phase, Place, State, TaskStep, UNSET};
 
 /// Number of runs in a row that a shortage of memory or disk space may end before the task counts as its cause. Without
 /// such a bound, two tasks that do not fit together could evict each other for ever. Our choice.
@@ -79,11 +79,10 @@ impl State {
         }
         let is_failed_start = matches!(exit, ExitCause::StartFailed { .. });
         let Some(fault) = context.facts_of(&place).fault else {
-            if *exit != ExitCause::Finished && !is_failed_start && self.has_silent_peer(id) {
-                self.evict_with_gang(context, id, place);
-                return true;
+            if is_failed_start {
+                return self.try_another_start(context, id, place, exit);
             }
-            return is_failed_start && self.try_another_start(context, id, place, exit);
+            return *exit != ExitCause::Finished && self.excuse_failure_in_gang(context, id, place);
         };
 
         let mut wait_ms = 0;
@@ -101,25 +100,25 @@ impl State {
         true
     }
 
-    /// Returns whether a task's gang has a task on a silent machine, and may run again. The gang is left running during the
-    /// silence, and most programs fail when a peer stops answering.
-    fn has_silent_peer(&self, id: TaskId) -> bool {
-        let job = self.job_at(id.job);
-        let is_silent = |task: &TaskRecord| matches!(task.phase, Phase::Running { place, .. } if self.machine_at(place.machine).is_down());
-        let is_waited_for = self.rules >= 6 && job.spec.run.gang && job.is_batch();
-        is_waited_for
-            && !job.spec.run.extended().at_most_once
-            && (0..)
-                .zip(&job.tasks)
-                .any(|(position, task)| position != id.position && is_silent(task))
-    }
-
-    fn evict_with_gang(&mut self, context: &mut Context, id: TaskId, place: Place) {
+    /// Treats the failure of a gang's task as an eviction if a silence may have caused it. Most programs fail when a peer stops
+    /// answering.
+    fn excuse_failure_in_gang(&mut self, context: &mut Context, id: TaskId, place: Place) -> bool {
+        let mut places = self.job_at(id.job).tasks.iter().filter_map(|task| task.phase.place());
+        let was_cut_off = self.waits_as_gang(id.job)
+            && self.machine_at(place.machine).is_down()
+            && places.any(|other| other.machine != place.machine);
+        let is_broken = self.is_gang_broken_by_silence(id.job);
+        if !was_cut_off && !is_broken {
+            return false;
+        }
         let cause = EvictCause::GangBroken;
         self.note_end(context, id, place, EndCause::Evicted(cause));
-        // In a gang that can go on without the task, the task would otherwise fail and start in a tight loop.
-        self.requeue(context, id, Left::Evicted(cause), self.back_off_ms(1), true);
+        self.requeue(context, id, Left::Evicted(cause), 0, false);
         self.task_event_at(context, id, Some(place), TaskStep::Evicted(cause));
+        if is_broken {
+            self.restart_gang(context, id.job);
+        }
+        true
     }
 
     fn evict_after_fault(

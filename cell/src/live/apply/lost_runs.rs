@@ -2,7 +2,7 @@
 //!
 //! The leader sends no orders to a machine that is down. So when the machine is marked as up again, its borglet has not yet
 //! heard of any eviction, and the state can take the eviction back if no replacement has started. The borglet's next report
-//! tells whether the task still runs, has ended meanwhile, or is gone.
+//! tells whether the task still runs or has ended meanwhile.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Context;
-use crate::borglet::TaskKey;
+use crate::borglet::{ExitCause, Incarnation, TaskKey};
 use crate::id::{JobId, MachineId, TaskId};
 use crate::job::{Host, TaskState};
 use crate::live::charge::{band_of, charge_of};
 use crate::live::outcome::{Change, TaskStep};
 use crate::live::ports::When;
 use crate::live::script::StepEndpoint;
-use crate::live::{AfterStop, Envelope, EvictCause, Phase, Place, State, Timestamp};
+use crate::live::{
+    AfterStop, Envelope, EvictCause, Observation, Phase, Place, Seen, State, Timestamp,
+};
 use crate::resources::Resources;
 
 /// Maximum number of runs that are remembered. Our limit: they are all part of one hashed record.
@@ -81,11 +83,42 @@ impl State {
 
     /// Forgets the lost run of a task that a user has killed or told to start again.
     pub(super) fn forget_lost_run(&mut self, id: TaskId) {
-        let Some(run) = self.record(id).last_run() else { return };
-        let incarnation = run.incarnation;
-        if self.extended.lost_runs.contains_key(&incarnation) {
+        if let Some(incarnation) = self.lost_run_of(id) {
             Arc::make_mut(&mut self.extended).lost_runs.remove(&incarnation);
         }
+    }
+
+    /// Returns the last run of a task, if that may still come back with its machine.
+    pub(in crate::live) fn lost_run_of(&self, id: TaskId) -> Option<Incarnation> {
+        let last = self.record(id).last_run().map(|run| run.incarnation);
+        last.filter(|incarnation| self.extended.lost_runs.contains_key(incarnation))
+    }
+
+    /// Returns the programs that have started on a machine, and that still run there or would be taken back.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn started_runs_on(&self, machine: MachineId) -> Vec<(TaskKey, Incarnation)> {
+        let has_started =
+            |id| matches!(self.record(id).phase, Phase::Running { started_at: Some(_), .. });
+        let placed = self.machine_at(machine).tasks().iter().filter(|&&(_, id)| has_started(id));
+        let placed = placed.map(|&(incarnation, id)| (self.key(id), incarnation));
+        let lost = self.extended.lost_runs.values();
+        let lost = lost.filter(|run| run.place.machine == machine && run.started_at.is_some());
+        placed
+            .chain(lost.map(|run| (run.task, run.place.incarnation)))
+            .filter(|&(task, _)| self.task_id(task).is_some_and(|id| self.is_task(id)))
+            .collect()
+    }
+
+    /// Returns whether an observation shows that a lost run is not worth taking back: it has vanished, or it has failed while it
+    /// was cut off from its gang.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ends_lost_run(&self, observation: &Observation) -> bool {
+        let Seen::Exited(exit) = &observation.seen else { return false };
+        let is_gang = || self.job_of(observation.task.job).is_some_and(|job| job.spec.run.gang);
+        self.extended.lost_runs.contains_key(&observation.incarnation)
+            && (*exit == ExitCause::Lost || (*exit != ExitCause::Finished && is_gang()))
     }
 
     /// Returns whether a task of a job may still come back with its machine.

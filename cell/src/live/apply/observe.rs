@@ -27,7 +27,11 @@ impl State {
         observations: &[Observation],
     ) -> Outcome {
         let mut tally = Tally::default();
-        for Observation { task, incarnation, seen } in observations {
+        for observation in observations {
+            let Observation { task, incarnation, seen } = observation;
+            if self.ends_lost_run(observation) {
+                Arc::make_mut(&mut self.extended).lost_runs.remove(incarnation);
+            }
             let id = self.task_id(*task);
             // An alloc is not a process, so no borglet can have seen it.
             let is_current = |id: &TaskId| {

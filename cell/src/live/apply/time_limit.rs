@@ -146,6 +146,11 @@ impl State {
             let Some(id) = self.task_id(key) else { continue };
             if matches!(self.record(id).phase, Phase::Running { place, .. } if place.incarnation == incarnation)
             {
+                // The task may only have been waiting for a peer that is dead.
+                if self.is_gang_broken_by_silence(id.job) {
+                    self.restart_gang(context, id.job);
+                    continue;
+                }
                 self.change_task(id, |record| record.past_mut().timed_out = Some(incarnation));
                 self.stop(context, id, AfterStop::Die);
             }

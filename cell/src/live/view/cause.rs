@@ -182,7 +182,11 @@ impl State {
             Phase::Waiting { after, .. } => after.as_ref().map(|left| self.why_left(id, left)),
             Phase::Assigned(_) => None,
             Phase::Running { place, .. } if self.machine_at(place.machine).is_down() => {
-                let text = "its machine is silent; the task may run on";
+                let text = if self.is_waited_for(id) {
+                    "its machine is silent; the task may run on, and a drain of the machine ends the wait for it"
+                } else {
+                    "its machine is silent; the task may run on"
+                };
                 Some(DescribedCause::new(Cause::MachineSilent, text))
             }
             Phase::Running { .. } => self
@@ -194,7 +198,13 @@ impl State {
             Phase::Stopping { then: AfterStop::Die, .. } => {
                 Some(DescribedCause::new(Cause::Killed, describe_death(&DeathCause::Killed)))
             }
-            Phase::Dead { cause, .. } => Some(self.why_dead(id, cause)),
+            Phase::Dead { cause, .. } => {
+                let mut why = self.why_dead(id, cause);
+                if self.lost_run_of(id).is_some() {
+                    why.text.push_str("; it may go on if its machine returns");
+                }
+                Some(why)
+            }
         }
     }
 
