@@ -114,7 +114,7 @@ impl State {
     #[must_use]
     pub fn is_gang_better_left(&self, id: TaskId) -> bool {
         let job = self.job_at(id.job);
-        // That field promises that the task ends with its machine.
+        // With `stop_after_disconnect_seconds`, the silent borglet has already stopped the task.
         if !self.is_gang_broken_by_silence(id.job)
             || !self.is_waited_for(id)
             || job.spec.run.stop_after_disconnect_seconds.is_some()
