@@ -65,6 +65,7 @@ mod services;
 mod session;
 mod settings;
 mod silence;
+mod silent_gangs;
 mod sooner;
 mod staged;
 mod standing;
