@@ -104,7 +104,7 @@ fn opening_thread_count(pid: u32) -> usize {
 }
 
 #[test]
-fn logs_that_hang_do_not_hold_the_borglet_up() {
+fn logs_that_hang_hold_up_neither_the_borglet_nor_another_user() {
     let Some(mut lab) = Lab::new(0) else { return };
     let hanging = lab.path("hanging");
     fs::create_dir(&hanging).unwrap();
@@ -115,12 +115,12 @@ fn logs_that_hang_do_not_hold_the_borglet_up() {
     fs::remove_file(lab.path("out")).unwrap();
     symlink(hanging.join("out"), lab.path("out")).unwrap();
 
-    // These are more than the borglet has threads for blocking work.
+    // These are more than the borglet has threads for blocking work, and as many as one user's reads may take.
     let read = |_| Process::start(&mut lab.cell.borgcfg_command(&["logs", "job/0"]));
-    let readers: Vec<Process> = (0..12).map(read).collect();
+    let readers: Vec<Process> = (0..16).map(read).collect();
     let borglet = lab.cell.machines[0].process.as_ref().unwrap().child.id();
     until("all reads hang", || (opening_thread_count(borglet) >= readers.len()).then_some(()));
-    lab.cell.submit(&crate::cell::once("other", &["echo", "served"]));
+    lab.submit("#SBATCH -J other --mem=32M -o other.out\necho served", &["--user", "ben"]).out();
     lab.cell.wait("other", "finished");
     assert_eq!(lab.cell.borgcfg(&["logs", "other/0"]).out, "served\n");
 }
