@@ -49,22 +49,22 @@ impl Outline {
 fn script_of(command: &[OsString]) -> Option<&str> {
     const INTERPRETERS: [&str; 10] =
         ["sh", "bash", "zsh", "python", "perl", "ruby", "node", "julia", "Rscript", "octave"];
-    const SUFFIXES: [&str; 7] = [".sh", ".py", ".pl", ".rb", ".js", ".jl", ".R"];
-    let arguments = command[1..].iter().map_while(|argument| argument.to_str());
-    let mut before_code = arguments.take_while(|argument| *argument != "-c");
-    // The name finds a script behind the values of options, and behind wrappers such as `uv run`.
-    let has_suffix = |argument: &&str| SUFFIXES.iter().any(|suffix| argument.ends_with(suffix));
-    let module = before_code.clone().skip_while(|argument| *argument != "-m").nth(1);
-    let program = std::path::Path::new(&command[0]).file_name()?.to_str()?;
-    let name = program.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
-    before_code
-        .clone()
-        .find(has_suffix)
-        .or(module.filter(|_| name == "python"))
-        .or_else(|| {
-            before_code.find(|argument| INTERPRETERS.contains(&name) && !argument.starts_with('-'))
-        })
-        .filter(|script| !script.contains(char::is_whitespace))
+    const OPTIONS_WITH_VALUE: [&str; 5] = ["-W", "-X", "-o", "-p", "-t"];
+    let words: Vec<&str> = command.iter().map_while(|word| word.to_str()).collect();
+    let is_interpreter = |word: &&str| {
+        let program = word.rsplit('/').next().unwrap_or(word);
+        let name =
+            program.trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
+        INTERPRETERS.contains(&name)
+    };
+    // The interpreter may come behind a wrapper such as `env` or `apptainer exec`, and `uv run` needs none.
+    let is_uv = words.starts_with(&["uv", "run"]);
+    let interpreter = words.iter().position(is_interpreter).or(is_uv.then_some(1))?;
+    let is_script =
+        |pair: &&[&str]| !pair[1].starts_with('-') && !OPTIONS_WITH_VALUE.contains(&pair[0]);
+    let mut before_code = words[interpreter..].windows(2).take_while(|pair| pair[1] != "-c");
+    let script = before_code.find(is_script)?[1];
+    (!script.contains(char::is_whitespace)).then_some(script)
 }
 
 /// Identifies a step from its arrival on.
@@ -372,6 +372,12 @@ mod tests {
         {
             let with = |script| outline(&before.split(' ').chain([script]).collect::<Vec<_>>());
             assert_ne!(with("watch.py"), with("train.py"), "{before}");
+        }
+        for before in
+            ["./fit.sh", "python3 -m fit --config", "python3 tool -m", "env python fit.py"]
+        {
+            let with = |value| outline(&before.split(' ').chain([value]).collect::<Vec<_>>());
+            assert_eq!(with("small.py"), with("large.py"), "{before}");
         }
         assert_eq!(outline(&["bash", "part-1.sh"]), outline(&["bash", "part-12.sh"]));
         assert_eq!(
