@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use cell::MachineId;
-use cell::live::{EvictCause, Health, Op, Phase, State, Timestamp};
+use cell::live::{EvictCause, Health, JobRecord, Op, Phase, State, Timestamp};
 
 use crate::drain::drained_tasks;
 use crate::{Core, Output};
@@ -57,6 +57,19 @@ impl Contacts {
             let was_heard = std::mem::replace(&mut self.is_heard[machine.index()], true);
             *at = if was_heard { (*at).max(now) } else { now };
         }
+    }
+
+    /// Returns whether a gang has a task on a machine that is marked as down, but has just been heard or is about to be.
+    pub(crate) fn is_gang_returning(&self, state: &State, job: &JobRecord, now: u64) -> bool {
+        let silent_after_ms = state.settings().silent_after_ms;
+        let is_returning = |machine: MachineId| {
+            let is_heard = self.is_heard[machine.index()]
+                && now.saturating_sub(self.heard_at[machine.index()]) <= silent_after_ms;
+            state.machine_at(machine).is_down()
+                && (is_heard || self.is_expected_back(machine, silent_after_ms))
+        };
+        let mut places = job.tasks.iter().filter_map(|task| task.phase.place());
+        state.rules() >= 6 && job.spec.run.gang && places.any(|place| is_returning(place.machine))
     }
 
     /// Returns whether a machine fell silent together with one that has just come back. Both were then probably behind the same

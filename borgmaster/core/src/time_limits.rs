@@ -73,7 +73,14 @@ impl Core {
         let mut overdue = BTreeMap::new();
         leader.run_times.near_limit.retain(|&incarnation, run_time| {
             let Some(due_ms) = run_time.due_ms(&self.state, incarnation) else { return false };
-            let is_stopped = due_ms <= steady_ms && overdue.len() < TASK_COUNT_MAX;
+            // A gang with a machine that is down would start again instead of failing.
+            let is_put_off = || {
+                let job = self.state.job_of(run_time.task.job);
+                job.is_some_and(|job| {
+                    leader.contacts.is_gang_returning(&self.state, job, steady_ms)
+                })
+            };
+            let is_stopped = due_ms <= steady_ms && overdue.len() < TASK_COUNT_MAX && !is_put_off();
             if is_stopped {
                 overdue.insert(incarnation, run_time.task);
             }

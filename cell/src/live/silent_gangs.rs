@@ -12,12 +12,23 @@ use crate::resources::GPU_DEVICE;
 
 impl State {
     /// Returns whether a job is a gang that is left running while one of its machines is silent, and that may start again.
-    pub(super) fn waits_as_gang(&self, slot: JobId) -> bool {
+    fn waits_as_gang(&self, slot: JobId) -> bool {
         let job = self.job_at(slot);
         self.rules >= 6
             && job.spec.run.gang
             && job.is_batch()
             && !job.spec.run.extended().at_most_once
+    }
+
+    /// Returns whether a machine is silent, and such a gang runs or last ran on another machine too.
+    pub(super) fn is_cut_off_from_gang(&self, slot: JobId, machine: MachineId) -> bool {
+        let machine_of = |task: &TaskRecord| {
+            let present = task.phase.place().map(|place| place.machine);
+            present.or_else(|| Some(task.last_run()?.machine))
+        };
+        self.machine_at(machine).is_down()
+            && self.waits_as_gang(slot)
+            && self.job_at(slot).tasks.iter().filter_map(machine_of).any(|other| other != machine)
     }
 
     /// Returns whether such a gang could not go on without its tasks on silent machines.

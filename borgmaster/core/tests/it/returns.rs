@@ -166,6 +166,42 @@ fn a_machine_that_has_lost_its_records_does_not_start_a_task_a_second_time() {
 }
 
 #[test]
+fn a_machine_that_was_removed_gets_no_old_task_when_it_joins_again() {
+    let (mut local, silent, first) = with_failed_job(|_| {});
+    let record = local.state().machine_at(silent);
+    let machine = (cell::spec::MachineSpec::clone(&record.spec), record.address.clone());
+    local.ask(Op::RemoveMachine { machine: machine.0.name.clone() }).unwrap();
+    local.reinstall(silent);
+    local.ask(Op::AddMachines { machines: vec![machine] }).unwrap();
+    reconnect(&mut local, silent);
+    assert!(!is_alive(&local, silent, first));
+    assert_eq!(local.count("train", "failed"), 1);
+}
+
+#[test]
+fn a_start_that_was_never_reported_is_not_repeated_for_a_job_that_runs_at_most_once() {
+    let mut local = new_cell();
+    local.machines.cut_off.fill(true);
+    local.apply("train", wide(1, json!({ "at_most_once": true }))).unwrap();
+    local.run_until(5_000, |local| incarnation(local, "train").is_some());
+    wait_ms(&mut local, 20_000);
+    local.reinstall(machine(&local, "train"));
+    local.machines.cut_off.fill(false);
+    assert_eq!(local.run_to_end("train", 10_000), JobEnd::Failed);
+}
+
+#[test]
+fn a_failed_task_says_that_it_may_go_on_only_while_it_may() {
+    let (mut local, _, _) = with_failed_job(|_| {});
+    let says_so = |local: &Local| {
+        local.state().task_status("train/0").unwrap().last_cause.unwrap().contains("may go on")
+    };
+    assert!(says_so(&local));
+    start(&mut local, "retry", script(1, json!({})));
+    assert!(!says_so(&local));
+}
+
+#[test]
 fn a_failure_is_final_once_somebody_may_have_acted_on_it() {
     let stays_failed = |(mut local, silent, first): (Local, MachineId, Incarnation),
                         act: &dyn Fn(&mut Local)| {
@@ -326,6 +362,36 @@ fn a_task_that_fails_on_the_silent_side_does_not_fail_the_gang() {
         reconnect(&mut local, silent);
         assert_eq!(live_copies(&local, "train").len(), 4);
     }
+}
+
+#[test]
+fn a_failure_counts_in_a_gang_that_is_wholly_on_the_silent_machine() {
+    let mut local = Local::newest();
+    for other in 1..4 {
+        local.ask(Op::Drain { machine: format!("m{other}") }).unwrap();
+    }
+    start(&mut local, "train", script(2, json!({ "gang": true })));
+    let (silent, first) = (machine(&local, "train"), incarnation(&local, "train").unwrap());
+    cut_off(&mut local, silent, true);
+    local.run_until(20_000, |local| local.count("train", "pending") == 2);
+    fail_unheard(&mut local, silent, first);
+    reconnect(&mut local, silent);
+    assert_eq!(local.run_to_end("train", 20_000), JobEnd::Failed);
+}
+
+#[test]
+fn a_gang_that_passed_its_limit_during_a_cut_fails_although_its_machines_return_one_by_one() {
+    let mut local = new_cell();
+    start(&mut local, "train", wide(2, json!({ "gang": true, "time_limit_seconds": 30 })));
+    let [first, second] = [0, 1].map(|index| machine_of(&local, "train", index));
+    cut_off(&mut local, first, true);
+    cut_off(&mut local, second, true);
+    wait_ms(&mut local, 60_000);
+    cut_off(&mut local, first, false);
+    wait_ms(&mut local, 6_000);
+    cut_off(&mut local, second, false);
+    assert_eq!(local.run_to_end("train", 20_000), JobEnd::Failed);
+    assert_eq!(local.job("train").tasks[0].placed_count, 1);
 }
 
 #[test]

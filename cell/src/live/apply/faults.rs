@@ -103,10 +103,7 @@ impl State {
     /// Treats the failure of a gang's task as an eviction if a silence may have caused it. Most programs fail when a peer stops
     /// answering.
     fn excuse_failure_in_gang(&mut self, context: &mut Context, id: TaskId, place: Place) -> bool {
-        let mut places = self.job_at(id.job).tasks.iter().filter_map(|task| task.phase.place());
-        let was_cut_off = self.waits_as_gang(id.job)
-            && self.machine_at(place.machine).is_down()
-            && places.any(|other| other.machine != place.machine);
+        let was_cut_off = self.is_cut_off_from_gang(id.job, place.machine);
         let is_broken = self.is_gang_broken_by_silence(id.job);
         if !was_cut_off && !is_broken {
             return false;

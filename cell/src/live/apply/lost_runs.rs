@@ -83,31 +83,46 @@ impl State {
 
     /// Forgets the lost run of a task that a user has killed or told to start again.
     pub(super) fn forget_lost_run(&mut self, id: TaskId) {
-        if let Some(incarnation) = self.lost_run_of(id) {
+        if let Some(incarnation) = self.lost_run_of(id).map(|run| run.place.incarnation) {
             Arc::make_mut(&mut self.extended).lost_runs.remove(&incarnation);
         }
     }
 
-    /// Returns the last run of a task, if that may still come back with its machine.
-    pub(in crate::live) fn lost_run_of(&self, id: TaskId) -> Option<Incarnation> {
-        let last = self.record(id).last_run().map(|run| run.incarnation);
-        last.filter(|incarnation| self.extended.lost_runs.contains_key(incarnation))
+    fn lost_run_of(&self, id: TaskId) -> Option<&LostRun> {
+        self.extended.lost_runs.get(&self.record(id).last_run()?.incarnation)
     }
 
-    /// Returns the programs that have started on a machine, and that still run there or would be taken back.
+    /// Returns whether a task that died with its machine would go on if the machine returned now.
+    pub(in crate::live) fn may_return_to_life(&self, id: TaskId) -> bool {
+        self.lost_run_of(id).is_some_and(|run| {
+            self.lets_tasks_finish(run.place.machine)
+                && run.died_before_job.is_some_and(|later_uid| self.may_live_again(id, later_uid))
+        })
+    }
+
+    /// Returns the runs that a machine has or would get back, and that its borglet must not start if it does not know them.
     #[doc(hidden)]
     #[must_use]
     pub fn started_runs_on(&self, machine: MachineId) -> Vec<(TaskKey, Incarnation)> {
-        let has_started =
-            |id| matches!(self.record(id).phase, Phase::Running { started_at: Some(_), .. });
-        let placed = self.machine_at(machine).tasks().iter().filter(|&&(_, id)| has_started(id));
-        let placed = placed.map(|&(incarnation, id)| (self.key(id), incarnation));
-        let lost = self.extended.lost_runs.values();
-        let lost = lost.filter(|run| run.place.machine == machine && run.started_at.is_some());
-        placed
-            .chain(lost.map(|run| (run.task, run.place.incarnation)))
-            .filter(|&(task, _)| self.task_id(task).is_some_and(|id| self.is_task(id)))
-            .collect()
+        let mut runs = Vec::new();
+        let mut add = |id: TaskId, incarnation, started_at: Option<Timestamp>| {
+            // The report of a start may have been lost in the silence.
+            let must_not_repeat = self.job_at(id.job).spec.run.extended().at_most_once;
+            if self.is_task(id) && (started_at.is_some() || must_not_repeat) {
+                runs.push((self.key(id), incarnation));
+            }
+        };
+        for &(incarnation, id) in self.machine_at(machine).tasks() {
+            if let Phase::Running { started_at, .. } = self.record(id).phase {
+                add(id, incarnation, started_at);
+            }
+        }
+        for run in self.extended.lost_runs.values().filter(|run| run.place.machine == machine) {
+            if let Some(id) = self.task_id(run.task) {
+                add(id, run.place.incarnation, run.started_at);
+            }
+        }
+        runs
     }
 
     /// Returns whether an observation shows that a lost run is not worth taking back: it has vanished, or it has failed while it
@@ -116,9 +131,15 @@ impl State {
     #[must_use]
     pub fn ends_lost_run(&self, observation: &Observation) -> bool {
         let Seen::Exited(exit) = &observation.seen else { return false };
-        let is_gang = || self.job_of(observation.task.job).is_some_and(|job| job.spec.run.gang);
-        self.extended.lost_runs.contains_key(&observation.incarnation)
-            && (*exit == ExitCause::Lost || (*exit != ExitCause::Finished && is_gang()))
+        let Some(run) = self.extended.lost_runs.get(&observation.incarnation) else { return false };
+        let was_cut_off = |id: TaskId| self.is_cut_off_from_gang(id.job, run.place.machine);
+        *exit == ExitCause::Lost
+            || (*exit != ExitCause::Finished && self.task_id(run.task).is_some_and(was_cut_off))
+    }
+
+    /// Forgets the runs of a machine that is removed. A machine that joins under its name may be another computer.
+    pub(super) fn forget_lost_runs_on(&mut self, machine: MachineId) {
+        self.take_lost_runs(|_, run| run.place.machine == machine);
     }
 
     /// Returns whether a task of a job may still come back with its machine.
@@ -220,12 +241,7 @@ impl State {
     /// Returns whether a lost run still keeps the rules of its machine, its alloc and its job.
     fn may_come_back(&self, id: TaskId, run: &LostRun) -> bool {
         let machine = run.place.machine;
-        let record = self.machine_at(machine);
-        let lets_tasks_finish = !record.is_drained
-            || self
-                .cordon(machine)
-                .is_some_and(|cordon| cordon.deadline.is_none_or(|deadline| self.now < deadline));
-        if record.is_removed || !lets_tasks_finish || !self.is_host_back(id, &run.place) {
+        if !self.lets_tasks_finish(machine) || !self.is_host_back(id, &run.place) {
             return false;
         }
 
@@ -241,6 +257,13 @@ impl State {
             && self.home(id).is_none_or(|home| home == machine)
             && self.check_own_rules(id.job, machine, other_place).is_ok()
             && !self.lacks_port(id, machine, When::Now, &[])
+    }
+
+    fn lets_tasks_finish(&self, machine: MachineId) -> bool {
+        !self.machine_at(machine).is_drained
+            || self
+                .cordon(machine)
+                .is_some_and(|cordon| cordon.deadline.is_none_or(|deadline| self.now < deadline))
     }
 
     /// Returns whether the alloc around a lost run, if there was one, is in its old place.

@@ -292,6 +292,7 @@ impl State {
             return Err(Rejected::InUse { machine: name.to_owned(), count });
         }
         self.give_data_up(id)?;
+        self.forget_lost_runs_on(id);
         self.note_drain(id, false);
         self.put_cordon(id, None);
         self.put_closure(context, id, None);

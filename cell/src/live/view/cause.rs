@@ -200,7 +200,7 @@ impl State {
             }
             Phase::Dead { cause, .. } => {
                 let mut why = self.why_dead(id, cause);
-                if self.lost_run_of(id).is_some() {
+                if self.may_return_to_life(id) {
                     why.text.push_str("; it may go on if its machine returns");
                 }
                 Some(why)
