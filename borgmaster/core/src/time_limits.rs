@@ -73,7 +73,7 @@ impl Core {
         let mut overdue = BTreeMap::new();
         leader.run_times.near_limit.retain(|&incarnation, run_time| {
             let Some(due_ms) = run_time.due_ms(&self.state, incarnation) else { return false };
-            // A gang with a machine that is down would start again instead of failing.
+            // Wait until a returning machine is marked as up, or its gang would start again instead of failing.
             let is_put_off = || {
                 let job = self.state.job_of(run_time.task.job);
                 job.is_some_and(|job| {

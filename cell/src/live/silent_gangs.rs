@@ -20,7 +20,7 @@ impl State {
             && !job.spec.run.extended().at_most_once
     }
 
-    /// Returns whether a machine is silent, and such a gang runs or last ran on another machine too.
+    /// Returns whether a machine is silent, and a gang that waits for it runs or last ran on another machine too.
     pub(super) fn is_cut_off_from_gang(&self, slot: JobId, machine: MachineId) -> bool {
         let machine_of = |task: &TaskRecord| {
             let present = task.phase.place().map(|place| place.machine);
@@ -31,7 +31,7 @@ impl State {
             && self.job_at(slot).tasks.iter().filter_map(machine_of).any(|other| other != machine)
     }
 
-    /// Returns whether such a gang could not go on without its tasks on silent machines.
+    /// Returns whether a gang waits for tasks on silent machines, and could not go on without them.
     pub(super) fn is_gang_broken_by_silence(&self, slot: JobId) -> bool {
         if self.down_count == 0 || !self.waits_as_gang(slot) {
             return false;
