@@ -3,7 +3,9 @@
 //! Oddities that do not concern the policies in use are left out. A bundled trace has no notes: its
 //! README describes what is odd about it.
 
+use cell::Cell;
 use scheduler::Policy;
+use scheduler::kube::Release;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use traces::internal::{ExtendedDoctor, ExtendedTrace, Notes};
@@ -56,12 +58,12 @@ fn lines(
         Concerns::Kubernetes => has_kubernetes,
     });
     let mut lines = spelled_lines(&doctor, spelling);
-    lines.extend(
-        policies
-            .iter()
-            .filter_map(|policy| version_hint(trace, policy))
-            .map(|hint| hint.text(spelling)),
-    );
+    let mut hints: Vec<Warning> =
+        policies.iter().filter_map(|policy| other_release(trace, policy)).collect();
+    if hints.is_empty() {
+        hints.extend(newer_release(&trace.cell));
+    }
+    lines.extend(hints.iter().map(|hint| hint.text(spelling)));
     lines
 }
 
@@ -92,8 +94,21 @@ fn is_data_frame(file: &str) -> bool {
     file.rsplit_once("data-frames/table-").is_some_and(|(_, name)| name.ends_with(".parquet"))
 }
 
-/// Says so if a policy models another version of Kubernetes than the cluster has.
+/// Says so if a policy, or every model, is of another version of Kubernetes than the cluster has.
 pub(crate) fn version_hint(trace: &Trace, policy: &Policy) -> Option<Warning> {
+    other_release(trace, policy).or_else(|| newer_release(&trace.cell))
+}
+
+/// Says so if a cluster is newer than the newest model. That concerns all policies, because they obey the model's filters.
+pub(crate) fn newer_release(cell: &Cell) -> Option<Warning> {
+    let (own, newest) = (kube::release_of(cell)?, Release::default());
+    (own.minor() > newest.minor()).then(|| Warning::NewerKubernetesRelease {
+        cluster: own.to_string(),
+        modelled: newest.to_string(),
+    })
+}
+
+fn other_release(trace: &Trace, policy: &Policy) -> Option<Warning> {
     let (own, modelled, name) = (kube::release_of(&trace.cell)?, policy.release()?, policy.name());
     let fitting_policy = match name.split_once(':') {
         _ if own.minor() == modelled.minor() || kube::real::is_named(name) => return None,

@@ -13,8 +13,11 @@ pub struct Eviction {
     pub local_data: Option<String>,
     /// Whether `kubectl drain` needs `--delete-emptydir-data`.
     pub has_empty_dir: bool,
-    /// Whether the pod has a resource claim, so that nobody knows which other nodes could run it.
+    /// Whether the pod has a resource claim.
     pub claims_device: bool,
+    /// Why nobody knows which other nodes could run the pod, as the end of a sentence that begins with its name.
+    #[serde(default)]
+    pub unmodelled: Option<String>,
     /// What the pod's replacement would request, if that is more of some resource.
     pub larger_request: Option<super::Amounts>,
     /// The Job that would count the eviction as a failure.

@@ -75,6 +75,7 @@ impl Run {
         let work = Work::read_as(&self.trace_name, options, of, form, holding)?;
         let mut work = self.add_usage(self.add_speeds(work)?, sizes)?;
         work.warnings.extend(take_doubts(&mut work.recording));
+        work.warnings.extend(crate::notes::newer_release(&work.recording.cell));
         Ok(work)
     }
 

@@ -17,6 +17,6 @@ mod warning;
 mod words;
 
 pub use merged::MergedWarnings;
-pub use note::{Counted, GpuColumn, MachineSource, Note};
+pub use note::{Counted, GpuColumn, MachineSource, Note, UnmodelledCause};
 pub use warning::Warning;
 pub use words::{Spelling, quoted, texts};

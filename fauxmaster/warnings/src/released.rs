@@ -77,7 +77,7 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// The warnings that some release did not give yet for the same runs.
-const ADDED_LATER: [&str; 8] = [
+const ADDED_LATER: [&str; 9] = [
     "usage_left_behind",
     "reading_doubt",
     "gpus_draw_no_power",
@@ -86,6 +86,7 @@ const ADDED_LATER: [&str; 8] = [
     "carbon_unit_assumed",
     "series_ends_early",
     "series_gap",
+    "newer_kubernetes_release",
 ];
 
 /// The warnings whose sentences have no fixed words.

@@ -95,6 +95,10 @@ impl Warning {
                 "{policy} models Kubernetes {modelled}, but the newest kubelet of the cluster is {cluster}, for which \
                  there is {--policy} {fitting_policy}"
             }
+            Self::NewerKubernetesRelease { .. } => {
+                "the newest kubelet of the cluster is {cluster}, but the newest model of kube-scheduler is {modelled}, so \
+                 the cluster may place pods by other rules"
+            }
             Self::JobsWithoutStart { .. } => {
                 "{count} of the jobs have no recorded start, and start at once"
             }

@@ -136,6 +136,13 @@ pub enum Warning {
         /// The policy for that release, if there is one.
         fitting_policy: Option<String>,
     },
+    /// A cluster has a later release of Kubernetes than any that is modelled.
+    NewerKubernetesRelease {
+        /// The release of the newest kubelet.
+        cluster: String,
+        /// The newest release that is modelled.
+        modelled: String,
+    },
     /// The recorded schedule lacks some jobs.
     JobsWithoutStart {
         /// The number of jobs.

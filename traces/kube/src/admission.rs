@@ -11,6 +11,7 @@ use k8s_openapi::api::{core::v1 as core, node::v1 as node};
 
 use super::fault::{Fault, each};
 use super::pod::{amounts, or, toleration};
+use super::unknown_values::UnknownValues;
 
 /// Returns the requests that a LimitRange gives to containers that state neither a request nor a
 /// limit.
@@ -48,7 +49,7 @@ pub(super) struct RuntimeClass {
 }
 
 impl RuntimeClass {
-    pub(super) fn of(class: &node::RuntimeClass) -> Result<Self, Fault> {
+    pub(super) fn of(class: &node::RuntimeClass, values: &UnknownValues) -> Result<Self, Fault> {
         let overhead = class.overhead.as_ref().and_then(|overhead| overhead.pod_fixed.as_ref());
         let scheduling = class.scheduling.as_ref();
         let tolerations = scheduling.and_then(|scheduling| scheduling.tolerations.as_ref());
@@ -57,8 +58,11 @@ impl RuntimeClass {
             node_selector: scheduling
                 .and_then(|scheduling| scheduling.node_selector.clone())
                 .unwrap_or_default(),
-            tolerations: each("tolerations", tolerations.into_iter().flatten(), toleration)
-                .map_err(|fault| fault.within("scheduling"))?,
+            tolerations: values.each_known(
+                "scheduling.tolerations",
+                tolerations.into_iter().flatten(),
+                toleration,
+            )?,
         })
     }
 

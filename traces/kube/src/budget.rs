@@ -9,7 +9,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use traces_model::error::quoted;
 
 use super::fault::Fault;
-use super::selector::label_selector;
+use super::selector::spec_selector;
+use super::unknown_values::UnknownValues;
 
 /// The rule by which a budget protects pods.
 #[derive(Clone, Debug)]
@@ -34,6 +35,8 @@ pub(super) struct Budget {
     pub(super) disrupted: BTreeSet<String>,
     /// Whether a pod that is not ready may be evicted, if the policy or the status says so.
     pub(super) evicts_unready: Option<bool>,
+    /// The part of the selector that is not understood. Without that part, the selector may cover too many pods.
+    pub(super) unknown_selector: Option<String>,
 }
 
 impl Budget {
@@ -43,10 +46,12 @@ impl Budget {
         of: &policy::PodDisruptionBudget,
         namespace: String,
         empty_selects_all: bool,
+        values: &UnknownValues,
     ) -> Result<Self, Fault> {
         let spec = of.spec.as_ref();
-        let selector = spec.and_then(|spec| spec.selector.as_ref()).map(label_selector).transpose();
-        let selector = selector.map_err(|fault| fault.within("spec.selector"))?;
+        let selector = spec.and_then(|spec| spec.selector.as_ref());
+        let selector = selector.map(|selector| spec_selector(selector, values)).transpose()?;
+        let unknown_selector = values.first();
         let status = of.status.as_ref();
         let allowed = status.and_then(|status| status.disruptions_allowed);
         let count = |key, bound: Option<&IntOrString>| {
@@ -63,8 +68,19 @@ impl Budget {
         let policy = spec.and_then(|spec| spec.unhealthy_pod_eviction_policy.as_deref());
         let counts = status.and_then(|status| status.current_healthy.zip(status.desired_healthy));
         let is_healthy = counts.map(|(healthy, desired)| desired > 0 && healthy >= desired);
+        let evicts_unready = match policy {
+            Some("AlwaysAllow") => Some(true),
+            // The API reference asks clients to evict no unhealthy pod under a policy that they do not know.
+            Some(other) if other != "IfHealthyBudget" && values.is_from_cluster => {
+                let problem = format!("{} is not AlwaysAllow or IfHealthyBudget", quoted(other));
+                values.leave_out(Fault::of("spec.unhealthyPodEvictionPolicy", problem))?;
+                Some(false)
+            }
+            _ => is_healthy,
+        };
         Ok(Self {
-            evicts_unready: if policy == Some("AlwaysAllow") { Some(true) } else { is_healthy },
+            evicts_unready,
+            unknown_selector,
             namespace,
             selector: selector.filter(|selector| empty_selects_all || !selector.0.is_empty()),
             protection,

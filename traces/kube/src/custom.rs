@@ -17,7 +17,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use super::dump::{Controller, Shape};
 use super::fault::Fault;
 use super::objects::Reading;
-use super::selector::{equal_to, label_selector};
+use super::selector::{equal_to, spec_selector};
 use super::tree::{Spot, Tree};
 use super::workload::{count, replicated};
 
@@ -73,7 +73,7 @@ fn like_a_deployment<'d>(
         Some(selector) if has_any(selector, &["matchLabels", "matchExpressions"]) => {
             let within = |fault: Fault| fault.within("spec.selector");
             let selector: LabelSelector = reading.decode_at(selector).map_err(within)?;
-            label_selector(&selector).map_err(within)?
+            spec_selector(&selector, &reading.values)?
         }
         _ => Selector(equal_to(&labels.unwrap_or_default())),
     };

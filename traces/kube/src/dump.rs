@@ -11,6 +11,7 @@ use super::budget::Budget;
 use super::eviction::{Marks, Tolerance};
 use super::kind::Kind;
 use super::pod::Template;
+use super::unmodelled::Unmodelled;
 
 /// End of the name of a pod that is added to a dump.
 pub(super) const PROBE: &str = "@new";
@@ -63,6 +64,10 @@ pub(super) struct LivePod {
     pub(super) node: Option<String>,
     /// Whether the pod comes from a cluster, and not from a manifest that no cluster has seen.
     pub(super) is_admitted: bool,
+    /// Whether the pod also has a field that only a cluster sets.
+    pub(super) is_from_cluster: bool,
+    /// Extended resources that the pod gets from a DeviceClass.
+    pub(super) devices: BTreeSet<String>,
     /// Whether the pod has succeeded or failed.
     pub(super) is_finished: bool,
     /// Whether the pod is being deleted.
@@ -142,8 +147,8 @@ pub(super) enum Object {
         protection: Option<String>,
         capacity: Option<Amounts>,
     },
-    /// A persistent volume, and its CSI driver.
-    Volume { volume: Volume, driver: Option<String> },
+    /// A persistent volume, its CSI driver, and what its pods cannot know about it.
+    Volume { volume: Volume, driver: Option<String>, unmodelled: Option<Unmodelled> },
     /// The volume that a claim is bound to.
     Claim(Option<String>),
     /// A pod.
@@ -186,6 +191,8 @@ pub(super) struct Dump {
     pub(super) volumes: BTreeMap<String, Volume>,
     /// The CSI drivers of those that have one.
     pub(super) volume_drivers: BTreeMap<String, String>,
+    /// The volumes whose node affinity is not understood.
+    pub(super) unmodelled_volumes: BTreeMap<String, Unmodelled>,
     /// For each CSINode, the limits of its drivers.
     pub(super) attach_limits: BTreeMap<String, BTreeMap<String, i64>>,
     /// For each protected node, its annotation.
@@ -228,6 +235,15 @@ impl Dump {
         template.volume_claims.iter().cloned().chain(numbered).filter_map(of).collect()
     }
 
+    /// Returns why nobody knows which nodes could run a pod, whether the cause is in the pod or in one of its volumes.
+    pub(super) fn unmodelled<'a>(&'a self, template: &'a Template) -> Option<&'a Unmodelled> {
+        let of_claim = |claim: &String| {
+            let volume = self.claims.get(&(template.pod.namespace.clone(), claim.clone()))?;
+            self.unmodelled_volumes.get(volume)
+        };
+        template.unmodelled.as_ref().or_else(|| template.volume_claims.iter().find_map(of_claim))
+    }
+
     /// Adds an object to those of its kind.
     pub(super) fn add(&mut self, identity: Identity, place: Place, object: Object) {
         match object {
@@ -237,7 +253,8 @@ impl Dump {
                 self.nodes.push((place, node));
                 self.kubelet_versions.extend(version);
             }
-            Object::Volume { volume, driver } => {
+            Object::Volume { volume, driver, unmodelled } => {
+                self.unmodelled_volumes.extend(unmodelled.map(|why| (identity.name.clone(), why)));
                 self.volume_drivers.extend(driver.map(|driver| (identity.name.clone(), driver)));
                 self.volumes.insert(identity.name, volume);
             }

@@ -147,7 +147,8 @@ impl Tolerance {
                     .any(|code| codes.values.contains(code) == (codes.operator == "In"))
             });
             match rule.action.as_str() {
-                "FailJob" | "FailIndex" if matches || may_match => {
+                // Apart from FailJob and FailIndex, this covers the actions of later releases.
+                action if !["Ignore", "Count"].contains(&action) && (matches || may_match) => {
                     return Self::Fails("podFailurePolicy");
                 }
                 "Ignore" if matches && !may_be_counted => return Self::Unlimited,

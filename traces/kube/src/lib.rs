@@ -4,7 +4,7 @@
 //!
 //! - [`Manifests`] reads a dump in these steps: `yaml` splits a text into documents. `take` finds the objects in them, and
 //!   `objects` and `contents` read each one. `pile` keeps each object once, and `assemble` builds the cell.
-//!   `borg` describes pods in Borg's terms.
+//!   `borg` describes pods in Borg's terms. `unknown_values`, `device` and `unmodelled` find what the model does not know about a pod.
 //! - [`recording`] reads a cluster over time, or follows a running one.
 //! - [`offered`] derives the nodes that the types of a catalogue would be in a cluster.
 //!
@@ -18,6 +18,7 @@ mod budget;
 mod contents;
 mod custom;
 mod daemon;
+mod device;
 mod dump;
 mod eviction;
 mod fault;
@@ -39,6 +40,8 @@ mod take;
 mod told;
 mod tree;
 mod typed;
+mod unknown_values;
+mod unmodelled;
 mod volume;
 mod workload;
 mod yaml;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::kube::{Amounts, NODE_NAME_FIELD, Node, Taint, ZONE};
+use cell::kube::{Amounts, NODE_NAME_FIELD, Node, Taint, TaintEffect, ZONE};
 use cell::{Bytes, Capacity, GPU_DEVICE_COUNT_MAX, Machine, MilliCpu};
 use k8s_openapi::api::core::v1 as core;
 use traces_model::examiner::Examiner;
@@ -17,12 +17,13 @@ use super::fault::{Fault, each};
 use super::gpu_share;
 use super::pod::{amounts, taint_effect};
 use super::quantity;
+use super::unknown_values::UnknownValues;
 
 /// Extended resources that count whole GPUs.
 pub(super) const GPUS: [&str; 2] = ["nvidia.com/gpu", "amd.com/gpu"];
 
 /// Reads a node, whose name has been checked.
-pub(super) fn node(node: &core::Node, name: &str) -> Result<Node, Fault> {
+pub(super) fn node(node: &core::Node, name: &str, values: &UnknownValues) -> Result<Node, Fault> {
     let spec = node.spec.as_ref();
     let taints = spec.and_then(|spec| spec.taints.as_ref()).into_iter().flatten();
     let taints = each("taints", taints, |taint| {
@@ -32,7 +33,13 @@ pub(super) fn node(node: &core::Node, name: &str) -> Result<Node, Fault> {
         Ok(Taint {
             key: taint.key.clone(),
             value: taint.value.clone().unwrap_or_default(),
-            effect: taint_effect(&taint.effect)?,
+            effect: match taint_effect(&taint.effect) {
+                Ok(effect) => effect,
+                Err(fault) => {
+                    values.leave_out(fault)?;
+                    TaintEffect::NoSchedule
+                }
+            },
         })
     })
     .map_err(|fault| fault.within("spec"))?;

@@ -7,17 +7,22 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::DeserializeOwned;
 use traces_model::error::quoted;
+use traces_model::examiner::Examiner;
+use traces_model::finding::FindingKind;
 use traces_model::place::Place;
 
+use super::device;
 use super::dump::{Identity, LivePod, Origin};
 use super::eviction::Marks;
 use super::fault::Fault;
 use super::kind::Kind;
-use super::pod::template;
+use super::pod::{Template, template};
 use super::resize;
 use super::spelling::nearest;
 use super::tree::Spot;
 use super::typed::{self, Unknown};
+use super::unknown_values::UnknownValues;
+use super::unmodelled::{FORMER_GANG_FIELD, Unmodelled};
 
 /// Annotation of a pod that a kubelet runs by itself, and of which the API server has only a
 /// mirror.
@@ -34,6 +39,26 @@ const FORMER_FIELDS: [&str; 8] = [
     "rollbackTo",
     "templateGeneration",
     "topologyKeys",
+];
+
+/// The types in which a new field may limit the nodes of a pod. `recording::fields` stores the names of such fields.
+const SCHEDULING_TYPES: [&str; 16] = [
+    "PodSpec",
+    "Affinity",
+    "NodeAffinity",
+    "NodeSelector",
+    "NodeSelectorTerm",
+    "NodeSelectorRequirement",
+    "PreferredSchedulingTerm",
+    "PodAffinity",
+    "PodAntiAffinity",
+    "PodAffinityTerm",
+    "WeightedPodAffinityTerm",
+    "LabelSelector",
+    "LabelSelectorRequirement",
+    "Toleration",
+    "TopologySpreadConstraint",
+    "ResourceRequirements",
 ];
 
 /// Reads an object's identity. If the object has only the beginning of a name, `generated`
@@ -96,6 +121,14 @@ pub(super) fn is_admitted(spot: &Spot) -> bool {
     has_text("metadata", "uid") || has_text("status", "phase") || has_text("spec", "nodeName")
 }
 
+/// Returns whether an object has a field that only a cluster sets. Unlike in [`is_admitted`], a `nodeName` is not enough, since
+/// people also write that by hand.
+fn is_from_cluster(spot: &Spot) -> bool {
+    ["metadata.uid", "metadata.resourceVersion", "status.phase", "status.nodeInfo.kubeletVersion"]
+        .into_iter()
+        .any(|path| spot.at(path).is_some_and(|value| !value.is_blank()))
+}
+
 /// An object that is being read.
 #[derive(Debug)]
 pub(super) struct Reading<'d> {
@@ -109,6 +142,8 @@ pub(super) struct Reading<'d> {
     pub(super) place: Place,
     /// Fields found so far that the object's type does not have.
     unknown: RefCell<Vec<Unknown<'d>>>,
+    /// The rules that were left out so far.
+    pub(super) values: UnknownValues,
 }
 
 impl<'d> Reading<'d> {
@@ -118,7 +153,13 @@ impl<'d> Reading<'d> {
         spot: &'d Spot,
         place: Place,
     ) -> Self {
-        Self { identity, api_version, spot, place, unknown: RefCell::default() }
+        let values = UnknownValues::new(is_from_cluster(spot));
+        Self { identity, api_version, spot, place, unknown: RefCell::default(), values }
+    }
+
+    /// Takes the object for one from a cluster, whichever of its fields a recorder has stored.
+    pub(super) fn recorded(self) -> Self {
+        Self { values: UnknownValues::new(true), ..self }
     }
 
     /// Returns the object as its type.
@@ -172,6 +213,45 @@ impl<'d> Reading<'d> {
         .collect()
     }
 
+    /// Marks a template of this object if the object has a value or a field of a later release.
+    pub(super) fn mark_unknown(&self, template: &mut Template) {
+        let value = self.values.first().map(Unmodelled::Value);
+        template.unmodelled =
+            value.or(template.unmodelled.take()).or_else(|| self.unknown_scheduling_field());
+    }
+
+    fn unknown_scheduling_field(&self) -> Option<Unmodelled> {
+        // The templates of other groups' kinds may have fields that never reach a pod.
+        if !self.values.is_from_cluster || matches!(self.identity.kind, Kind::Custom(_)) {
+            return None;
+        }
+        let unknown = self.unknown.borrow();
+        let field = unknown.iter().find(|field| {
+            let is_empty = field.value.items().is_some_and(<[Spot]>::is_empty);
+            SCHEDULING_TYPES.contains(&field.of_type) && !is_empty
+        })?;
+        Some(match field.key {
+            FORMER_GANG_FIELD => Unmodelled::Gang(FORMER_GANG_FIELD),
+            _ => Unmodelled::Field(field.path(self.spot)),
+        })
+    }
+
+    /// Tells the doctor how an unknown value was read, unless the object makes pods, which are counted by themselves.
+    pub(super) fn report_unknown_value(&self, examiner: &mut Examiner) {
+        let kind = &self.identity.kind;
+        let Some(value) = self.values.first().filter(|_| !kind.makes_pods()) else { return };
+        let note = if *kind == Kind::Node {
+            "nodes with a taint of an unknown effect, which counts as NoSchedule"
+        } else if *kind == Kind::PodDisruptionBudget {
+            "disruption budgets with a value that is not understood, read as strictly as possible"
+        } else {
+            "volumes or classes with a rule that is not understood, which is left out"
+        };
+        examiner.remark(FindingKind::UnknownField, note, &self.place, || {
+            format!("{}: {value}", self.identity.path())
+        });
+    }
+
     /// Adds the misspelled field that may be the cause to an error.
     pub(super) fn explain(&self, mut fault: Fault) -> Fault {
         let unknown = self.unknown.borrow();
@@ -185,8 +265,10 @@ impl<'d> Reading<'d> {
     pub(super) fn pod(&self) -> Result<LivePod, Fault> {
         let pod: core::Pod = self.decode()?;
         let spec = pod.spec.as_ref().ok_or_else(|| Fault::of("spec", "missing"))?;
-        let mut template = template(spec, Some(&pod.metadata), &self.identity.namespace)
-            .map_err(|fault| fault.within("spec"))?;
+        let mut template =
+            template(spec, Some(&pod.metadata), &self.identity.namespace, &self.values)
+                .map_err(|fault| fault.within("spec"))?;
+        self.mark_unknown(&mut template);
         // In a live pod, `nodeName` is the node where it runs, and not a rule for placing it.
         let node = template.pod.node_name.take();
         template.is_gated &= node.is_none();
@@ -212,6 +294,8 @@ impl<'d> Reading<'d> {
             template,
             node,
             is_admitted: is_admitted(self.spot),
+            is_from_cluster: self.values.is_from_cluster,
+            devices: device::named_in_status(self.spot),
             is_finished: matches!(phase, Some("Succeeded" | "Failed")),
             is_terminating: pod.metadata.deletion_timestamp.is_some(),
             is_ready: conditions

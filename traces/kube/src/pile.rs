@@ -145,6 +145,7 @@ impl Pile {
             dump.add(identity, place, object);
         }
         dump.learn_classes();
+        dump.find_devices();
         (dump, self.findings)
     }
 }

@@ -22,6 +22,8 @@ use super::fault::{Fault, each};
 use super::gpu_share::Annotated;
 use super::quantity;
 use super::selector::{label_selector, merge_label_keys, node_term};
+use super::unknown_values::UnknownValues;
+use super::unmodelled::Unmodelled;
 
 /// The names of schedulers that are known to be kube-scheduler. The last is that of `deploy/kubernetes/scheduler.yaml`.
 const STOCK_SCHEDULERS: [&str; 3] = ["", "default-scheduler", "fauxmaster"];
@@ -39,6 +41,8 @@ pub(super) struct Template {
     pub(super) priority_class: Option<String>,
     /// The preemption policy, if the spec states one.
     pub(super) preemption: Option<PreemptionPolicy>,
+    /// `tolerationSeconds` of each of the pod's tolerations.
+    pub(super) toleration_seconds: Vec<Option<u32>>,
     /// Whether a scheduling gate holds the pod back.
     pub(super) is_gated: bool,
     /// Name of the scheduler, unless it is known to be kube-scheduler.
@@ -55,6 +59,8 @@ pub(super) struct Template {
     pub(super) runtime_class: Option<String>,
     /// GPUs that the pod requests in annotations.
     pub(super) annotated: Annotated,
+    /// Why nobody knows which nodes could run the pod.
+    pub(super) unmodelled: Option<Unmodelled>,
 }
 
 /// Reads a pod's spec. `metadata` is that of the pod, or that which a template gives to its pods.
@@ -62,6 +68,7 @@ pub(super) fn template(
     spec: &core::PodSpec,
     metadata: Option<&ObjectMeta>,
     namespace: &str,
+    values: &UnknownValues,
 ) -> Result<Template, Fault> {
     let texts =
         |of: fn(&ObjectMeta) -> Option<&Labels>| metadata.and_then(of).cloned().unwrap_or_default();
@@ -70,11 +77,12 @@ pub(super) fn template(
         return Err(Fault::of("containers", "a pod needs at least one container"));
     }
     let on_host = spec.host_network == Some(true);
-    let containers =
-        each("containers", &spec.containers, |container| read_container(container, on_host))?;
+    let containers = each("containers", &spec.containers, |container| {
+        read_container(container, on_host, values)
+    })?;
     let init_containers = each("initContainers", spec.init_containers.iter().flatten(), |init| {
         let restart_always = init.restart_policy.as_deref() == Some("Always");
-        let mut container = read_container(init, on_host)?;
+        let mut container = read_container(init, on_host, values)?;
         if !restart_always {
             // The init container has ended, and its ports are free, when the pod's own containers
             // start.
@@ -87,6 +95,14 @@ pub(super) fn template(
         Some(resources) => read_pod_level(resources, &containers, &init_containers)
             .map_err(|fault| fault.within("resources"))?,
     };
+    let with_seconds = |of: &core::Toleration| {
+        let seconds = of.toleration_seconds.and_then(|seconds| u32::try_from(seconds.max(0)).ok());
+        Ok((toleration(of)?, seconds))
+    };
+    let (tolerations, toleration_seconds) = values
+        .each_known("tolerations", spec.tolerations.iter().flatten(), with_seconds)?
+        .into_iter()
+        .unzip();
     let affinity = spec.affinity.as_ref();
     let volumes = || spec.volumes.iter().flatten();
     let pod = Pod {
@@ -105,17 +121,20 @@ pub(super) fn template(
         node_selector: spec.node_selector.clone().unwrap_or_default(),
         node_affinity: match affinity.and_then(|affinity| affinity.node_affinity.as_ref()) {
             None => NodeAffinity::default(),
-            Some(of) => node_affinity(of).map_err(|fault| fault.within("affinity.nodeAffinity"))?,
+            Some(of) => {
+                values.known("affinity.nodeAffinity", node_affinity(of))?.unwrap_or_default()
+            }
         },
-        tolerations: each("tolerations", spec.tolerations.iter().flatten(), toleration)?,
+        tolerations,
         affinity: match affinity.and_then(|affinity| affinity.pod_affinity.as_ref()) {
             None => Affinity::default(),
             Some(of) => pod_affinity(
                 of.required_during_scheduling_ignored_during_execution.as_deref(),
                 of.preferred_during_scheduling_ignored_during_execution.as_deref(),
                 labels,
-            )
-            .map_err(|fault| fault.within("affinity.podAffinity"))?,
+                "affinity.podAffinity",
+                values,
+            )?,
         },
         anti_affinity: match affinity.and_then(|affinity| affinity.pod_anti_affinity.as_ref()) {
             None => Affinity::default(),
@@ -123,10 +142,11 @@ pub(super) fn template(
                 of.required_during_scheduling_ignored_during_execution.as_deref(),
                 of.preferred_during_scheduling_ignored_during_execution.as_deref(),
                 labels,
-            )
-            .map_err(|fault| fault.within("affinity.podAntiAffinity"))?,
+                "affinity.podAntiAffinity",
+                values,
+            )?,
         },
-        spread: each(
+        spread: values.each_known(
             "topologySpreadConstraints",
             spec.topology_spread_constraints.iter().flatten(),
             spread,
@@ -141,8 +161,9 @@ pub(super) fn template(
         priority_class: spec.priority_class_name.clone().filter(|name| !name.is_empty()),
         preemption: match &spec.preemption_policy {
             None => None,
-            Some(name) => Some(preemption(name).map_err(|fault| fault.within("preemptionPolicy"))?),
+            Some(name) => values.known("preemptionPolicy", preemption(name))?,
         },
+        toleration_seconds,
         is_gated: spec.scheduling_gates.as_ref().is_some_and(|gates| !gates.is_empty()),
         other_scheduler: spec
             .scheduler_name
@@ -154,6 +175,7 @@ pub(super) fn template(
         on_host_network: on_host,
         runtime_class: spec.runtime_class_name.clone().filter(|name| !name.is_empty()),
         annotated: Annotated::of(&texts(|metadata| metadata.annotations.as_ref())),
+        unmodelled: Unmodelled::of_spec(spec, metadata),
     })
 }
 
@@ -238,7 +260,11 @@ fn read_pod_level(
     Ok(pod_level)
 }
 
-fn read_container(container: &core::Container, on_host: bool) -> Result<Container, Fault> {
+fn read_container(
+    container: &core::Container,
+    on_host: bool,
+    values: &UnknownValues,
+) -> Result<Container, Fault> {
     let requests = match &container.resources {
         None => Amounts::default(),
         Some(resources) => {
@@ -247,7 +273,8 @@ fn read_container(container: &core::Container, on_host: bool) -> Result<Containe
             or(requests, limits)
         }
     };
-    let ports = each("ports", container.ports.iter().flatten(), |port| host_port(port, on_host))?;
+    let ports = values
+        .each_known("ports", container.ports.iter().flatten(), |port| host_port(port, on_host))?;
     let image = container.image.clone().filter(|image| !image.is_empty());
     Ok(Container { image, requests, host_ports: ports.into_iter().flatten().collect() })
 }
@@ -293,14 +320,16 @@ fn pod_affinity(
     required: Option<&[core::PodAffinityTerm]>,
     preferred: Option<&[core::WeightedPodAffinityTerm]>,
     labels: &Labels,
+    key: &str,
+    values: &UnknownValues,
 ) -> Result<Affinity, Fault> {
-    let required = each(
-        "requiredDuringSchedulingIgnoredDuringExecution",
+    let required = values.each_known(
+        &format!("{key}.requiredDuringSchedulingIgnoredDuringExecution"),
         required.into_iter().flatten(),
         |term| affinity_term(term, labels),
     )?;
-    let preferred = each(
-        "preferredDuringSchedulingIgnoredDuringExecution",
+    let preferred = values.each_known(
+        &format!("{key}.preferredDuringSchedulingIgnoredDuringExecution"),
         preferred.into_iter().flatten(),
         |preferred| {
             let term = affinity_term(&preferred.pod_affinity_term, labels)

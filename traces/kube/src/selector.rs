@@ -9,16 +9,29 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use traces_model::error::quoted;
 
 use super::fault::{Fault, each};
+use super::unknown_values::UnknownValues;
 
 /// Reads a label selector. Keys and values must be valid for labels, and the operators Gt and Lt
 /// are refused.
 pub(super) fn label_selector(selector: &LabelSelector) -> Result<Selector, Fault> {
+    read_selector(selector, &UnknownValues::new(false))
+}
+
+/// Reads the `spec.selector` of a budget or a controller. Without the expressions that `values` leaves out, it selects more pods.
+pub(super) fn spec_selector(
+    selector: &LabelSelector,
+    values: &UnknownValues,
+) -> Result<Selector, Fault> {
+    read_selector(selector, values).map_err(|fault| fault.within("spec.selector"))
+}
+
+fn read_selector(selector: &LabelSelector, unknown: &UnknownValues) -> Result<Selector, Fault> {
     let mut requirements = equal_to(selector.match_labels.iter().flatten());
     for (key, value) in selector.match_labels.iter().flatten() {
         check_label(key, [value]).map_err(|fault| fault.under(key).within("matchLabels"))?;
     }
     let expressions = selector.match_expressions.iter().flatten();
-    requirements.extend(each("matchExpressions", expressions, |expression| {
+    requirements.extend(unknown.each_known("matchExpressions", expressions, |expression| {
         let operator = operator(&expression.operator)?;
         if matches!(operator, Operator::Gt | Operator::Lt) {
             return Err(unknown_operator(&expression.operator));

@@ -187,6 +187,9 @@ impl Taker<'_> {
             return Ok(());
         }
         let is_new = self.pile.add(&identity, spot, place.clone(), object).map_err(wrong)?;
+        if is_new {
+            reading.report_unknown_value(self.examiner);
+        }
         for (line, field) in reading.unknown_fields().into_iter().filter(|_| is_new) {
             let detail = format!("{}: {field}", identity.path());
             self.pile.findings.add(FindingKind::UnknownField, self.place(line), detail);

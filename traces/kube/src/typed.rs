@@ -31,6 +31,8 @@ pub(super) struct Unknown<'d> {
     pub(super) key: &'d str,
     /// The field's value.
     pub(super) value: &'d Spot,
+    /// The name of the type, such as `PodSpec`.
+    pub(super) of_type: &'static str,
     /// All entries of the map in which the field stands.
     beside: &'d [(String, Spot)],
     /// Names of the fields that the type has.
@@ -85,6 +87,16 @@ pub(super) fn decode_object<'d, T: DeserializeOwned>(
     T::deserialize(Typed { spot, unknown, is_object: true })
 }
 
+/// Returns the names of the fields that a type has.
+pub(super) fn fields_of<T: DeserializeOwned>() -> &'static [&'static str] {
+    // A type reveals its fields only to a deserializer, so it is shown a map with a key that no type has.
+    let entry = (String::new(), Spot { line: 0, tree: Tree::Null });
+    let map = Spot { line: 0, tree: Tree::Map(vec![entry]) };
+    let unknown = RefCell::default();
+    _ = decode::<T>(&map, &unknown);
+    unknown.into_inner().first().map_or(&[], |field| field.known)
+}
+
 /// A tree as a source of typed values.
 #[derive(Clone, Copy)]
 struct Typed<'de, 'u> {
@@ -99,9 +111,15 @@ impl<'de> Typed<'de, '_> {
     }
 
     /// Collects entries whose keys are not among the known ones.
-    fn check(self, entries: &'de [(String, Spot)], known: &'static [&'static str]) {
+    fn check(
+        self,
+        entries: &'de [(String, Spot)],
+        of_type: &'static str,
+        known: &'static [&'static str],
+    ) {
         let unknown = entries.iter().filter(|(key, _)| !known.contains(&key.as_str()));
-        let unknown = unknown.map(|(key, value)| Unknown { key, value, beside: entries, known });
+        let unknown =
+            unknown.map(|(key, value)| Unknown { key, value, of_type, beside: entries, known });
         self.unknown.borrow_mut().extend(unknown);
     }
 
@@ -117,6 +135,7 @@ impl<'de> Typed<'de, '_> {
             self.unknown.borrow_mut().extend(odd.map(|(key, value)| Unknown {
                 key,
                 value,
+                of_type: REQUIREMENTS,
                 beside: resources,
                 known: &RESOURCES,
             }));
@@ -179,7 +198,7 @@ impl<'de> Deserializer<'de> for Typed<'de, '_> {
         visitor: V,
     ) -> Result<V::Value, Fault> {
         if let Tree::Map(entries) = &self.spot.tree {
-            self.check(entries, fields);
+            self.check(entries, name, fields);
             if name == REQUIREMENTS {
                 self.check_resources(entries);
             }

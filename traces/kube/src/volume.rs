@@ -5,15 +5,16 @@ use k8s_openapi::api::core::v1 as core;
 
 use super::fault::{Fault, each};
 use super::selector::node_term;
+use super::unknown_values::UnknownValues;
 
 /// Reads the topology of a volume.
-pub(super) fn volume(of: &core::PersistentVolume) -> Result<Volume, Fault> {
+pub(super) fn volume(of: &core::PersistentVolume, values: &UnknownValues) -> Result<Volume, Fault> {
     let mut volume = Volume::default();
     if let Some(required) =
         of.spec.as_ref().and_then(|spec| spec.node_affinity.as_ref()?.required.as_ref())
     {
         let terms = each("nodeSelectorTerms", &required.node_selector_terms, node_term);
-        volume.affinity = Some(terms.map_err(|fault| fault.within("spec.nodeAffinity.required"))?);
+        volume.affinity = values.known("spec.nodeAffinity.required", terms)?;
     }
     for (key, _) in Volume::ZONE_LABELS {
         // A regional disk lists its zones with two underscores between.

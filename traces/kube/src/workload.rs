@@ -11,7 +11,7 @@ use super::eviction::Tolerance;
 use super::fault::Fault;
 use super::objects::Reading;
 use super::pod::{Template, template};
-use super::selector::{equal_to, label_selector};
+use super::selector::{equal_to, spec_selector};
 
 /// Maximum number of tasks for which one object may stand, as in `cell::spec`.
 pub(super) const REPLICAS_MAX: u32 = cell::spec::JOB_TASK_COUNT_MAX;
@@ -36,7 +36,7 @@ pub(super) fn deployment(reading: &Reading<'_>) -> Result<Controller, Fault> {
     let of: apps::Deployment = reading.decode()?;
     let spec = of.spec.ok_or_else(no_spec)?;
     Ok(Controller {
-        selector: Some(selector(&spec.selector, &spec.template)?),
+        selector: Some(selector(reading, &spec.selector, &spec.template)?),
         ..replicated(reading, &of.metadata, spec.replicas, &spec.template)?
     })
 }
@@ -47,7 +47,7 @@ pub(super) fn replica_set(reading: &Reading<'_>) -> Result<Controller, Fault> {
     let spec = of.spec.ok_or_else(no_spec)?;
     let pods = spec.template.unwrap_or_default();
     Ok(Controller {
-        selector: Some(selector(&spec.selector, &pods)?),
+        selector: Some(selector(reading, &spec.selector, &pods)?),
         ..replicated(reading, &of.metadata, spec.replicas, &pods)?
     })
 }
@@ -65,7 +65,7 @@ pub(super) fn stateful_set(reading: &Reading<'_>) -> Result<Controller, Fault> {
     let mut set = Controller {
         shape,
         tolerance: if is_parallel { Tolerance::Unlimited } else { Tolerance::InOrder },
-        selector: Some(selector(&spec.selector, &spec.template)?),
+        selector: Some(selector(reading, &spec.selector, &spec.template)?),
         ..replicated(reading, &of.metadata, None, &spec.template)?
     };
     let volume_count = &mut set.template.pod.volume_count;
@@ -81,7 +81,7 @@ pub(super) fn stateful_set(reading: &Reading<'_>) -> Result<Controller, Fault> {
 pub(super) fn daemon_set(reading: &Reading<'_>) -> Result<Controller, Fault> {
     let of: apps::DaemonSet = reading.decode()?;
     let spec = of.spec.ok_or_else(no_spec)?;
-    selector(&spec.selector, &spec.template)?;
+    selector(reading, &spec.selector, &spec.template)?;
     Ok(Controller {
         shape: Shape::EachNode,
         ..replicated(reading, &of.metadata, None, &spec.template)?
@@ -111,7 +111,7 @@ pub(super) fn cron_job(reading: &Reading<'_>) -> Result<Controller, Fault> {
         _ => of_job(&job, None).map_err(within)?,
     };
     let metadata = job.template.metadata.as_ref();
-    let template = template(pods, metadata, &reading.identity.namespace);
+    let template = template(pods, metadata, &reading.identity.namespace, &reading.values);
     Ok(Controller {
         shape,
         assumed: (shape != Shape::LiveOnly).then_some("one run at a time"),
@@ -153,14 +153,19 @@ pub(super) fn replicated(
 ) -> Result<Controller, Fault> {
     let shape = Shape::Replicas(count("replicas", replicas)?);
     let spec = pods.spec.as_ref().ok_or_else(|| Fault::of(SPEC, "missing"))?;
-    let template = template(spec, pods.metadata.as_ref(), &reading.identity.namespace);
+    let template =
+        template(spec, pods.metadata.as_ref(), &reading.identity.namespace, &reading.values);
     Ok(Controller { shape, ..of_one_pod(reading.origin(metadata), template, SPEC.to_owned())? })
 }
 
 /// Returns a controller's selector. If it is empty, the template's labels are the selector, as in
 /// the oldest API versions.
-fn selector(selector: &LabelSelector, pods: &core::PodTemplateSpec) -> Result<Selector, Fault> {
-    let read = label_selector(selector).map_err(|fault| fault.within("spec.selector"))?;
+fn selector(
+    reading: &Reading<'_>,
+    selector: &LabelSelector,
+    pods: &core::PodTemplateSpec,
+) -> Result<Selector, Fault> {
+    let read = spec_selector(selector, &reading.values)?;
     let labels = pods.metadata.as_ref().and_then(|metadata| metadata.labels.as_ref());
     Ok(if read.0.is_empty() { Selector(equal_to(labels.into_iter().flatten())) } else { read })
 }

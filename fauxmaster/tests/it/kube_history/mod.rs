@@ -4,6 +4,7 @@ mod autoscalers;
 mod incidents;
 mod reading;
 mod rules;
+mod unmodelled;
 
 use std::collections::BTreeMap;
 

@@ -222,6 +222,22 @@ pub enum Note {
     ProductionAsServices,
     /// The trace is replayed in stretches.
     Stretches,
+    /// Nobody knows which nodes could run some pods of Kubernetes. `first` is a sentence about one of them.
+    UnmodelledPods { cause: UnmodelledCause, pod_count: usize, first: String, is_recording: bool },
+}
+
+/// What the model of Kubernetes does not know about a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UnmodelledCause {
+    /// A device from a resource claim or a DeviceClass.
+    Device,
+    /// The gang to which the pod belongs.
+    Gang,
+    /// A value in one of its rules, such as a new operator.
+    Value,
+    /// A field of its spec.
+    Field,
 }
 
 /// Where a format of job tables has the GPUs.
@@ -255,7 +271,7 @@ impl Note {
         self.code_and_values().0
     }
 
-    /// Whether the note says that amounts may be read wrongly. A replay makes a warning of such a note.
+    /// Whether the note says that amounts or rules may be read wrongly. A replay makes a warning of such a note.
     #[must_use]
     pub const fn is_doubt(&self) -> bool {
         matches!(
@@ -267,6 +283,7 @@ impl Note {
                 | Self::ImplausibleUsage { .. }
                 | Self::UsageAboveMachines { .. }
                 | Self::UsageMissesJobs { .. }
+                | Self::UnmodelledPods { .. }
         )
     }
 

@@ -1,6 +1,6 @@
 //! The sentence of each note. `words.rs` explains what may stand in braces.
 
-use super::{GpuColumn, MachineSource, Note};
+use super::{GpuColumn, MachineSource, Note, UnmodelledCause};
 
 const fn only_if(is_wanted: bool, words: &str) -> &str {
     if is_wanted { words } else { "" }
@@ -270,6 +270,24 @@ impl Note {
                 "a packing takes the production jobs for its services, whatever `service` and `gang` say",
             ],
             Self::Stretches => &["it lasts more than a day, so it is replayed in stretches"],
+            Self::UnmodelledPods { cause, is_recording, .. } => &[
+                if *is_recording {
+                    "only the recorded node is known to suit {pod_count:pod} "
+                } else {
+                    "a drain does not move {pod_count:pod} "
+                },
+                match cause {
+                    UnmodelledCause::Device => "with a device",
+                    UnmodelledCause::Gang => "in a gang",
+                    UnmodelledCause::Value => "with an unknown value",
+                    UnmodelledCause::Field => "with an unknown field",
+                },
+                only_if(
+                    *is_recording,
+                    ", so no policy may choose another node, even if the recorded one is full",
+                ),
+                ": {first}",
+            ],
         };
         parts.concat()
     }

@@ -56,6 +56,7 @@ impl Assembly<'_, '_> {
             live.marks.protection.as_ref().map(|mark| format!("has the annotation {mark}"));
         let is_of =
             |kind| live.origin.controller.as_ref().is_some_and(|(owner, _)| owner.kind == kind);
+        let unmodelled = self.unmodelled_part(live, maker);
         let obstacle = if live.is_terminating {
             // Other controllers have created the replacement already.
             is_of(Kind::StatefulSet)
@@ -69,7 +70,9 @@ impl Assembly<'_, '_> {
             protection
                 .or_else(|| of_controller(live, maker))
                 .or_else(|| self.of_order(live, maker?))
+                .or_else(|| unmodelled.clone())
                 .or_else(|| self.unmodelled(live, !attached.is_empty()))
+                .or_else(|| self.of_unknown_budget(holds))
                 .or_else(|| of_replacement(holds, replacement.as_ref(), maker?))
         };
         let job = maker.and_then(|maker| match maker.tolerance {
@@ -83,6 +86,7 @@ impl Assembly<'_, '_> {
             local_data: live.marks.local_data.as_deref().map(quoted),
             has_empty_dir: live.marks.has_empty_dir,
             claims_device: live.template.claim_count > 0,
+            unmodelled,
             larger_request: replacement
                 .map(|new| new.requests())
                 .filter(|wanted| first_larger(wanted, &holds.requests()).is_some()),
@@ -98,12 +102,29 @@ impl Assembly<'_, '_> {
             .then(|| format!("would not be replaced until {set}-{waited_for} is ready"))
     }
 
-    /// Names what decides where a replacement can run, but is not known.
+    /// Says why nobody knows which other nodes could run a pod or its replacement.
+    fn unmodelled_part(&self, live: &LivePod, maker: Option<&Controller>) -> Option<String> {
+        if let Some(own) = self.dump.unmodelled(&live.template) {
+            return Some(own.to_string());
+        }
+        let of_template = maker?.template.unmodelled.as_ref()?;
+        Some(format!("would be replaced by a pod that {of_template}"))
+    }
+
+    fn of_unknown_budget(&self, pod: &Pod) -> Option<String> {
+        self.dump.budgets.iter().find_map(|budget| {
+            let value = budget.unknown_selector.as_ref()?;
+            let may_select = budget.namespace == pod.namespace
+                && budget.selector.as_ref().is_none_or(|selector| selector.matches(&pod.labels));
+            may_select
+                .then(|| format!("may have a disruption budget that is not understood ({value})"))
+        })
+    }
+
+    /// Names what else decides where a replacement can run, but is not known.
     fn unmodelled(&self, live: &LivePod, attaches_volumes: bool) -> Option<String> {
         let template = &live.template;
-        Some(if template.claim_count > 0 {
-            "claims a device, which is not modelled".to_owned()
-        } else if let Some(scheduler) = &template.other_scheduler {
+        Some(if let Some(scheduler) = &template.other_scheduler {
             format!("is placed by the scheduler {}, which is not modelled", quoted(scheduler))
         } else if template.volume_claims.len() < template.pod.volume_count as usize {
             "names a disk without a claim, which is not modelled".to_owned()
@@ -136,11 +157,8 @@ fn of_replacement(present: &Pod, new: Option<&Pod>, maker: &Controller) -> Optio
                     || toleration.key.starts_with("node.kubernetes.io/")
                     || held.scalar.contains_key(&toleration.key)
             });
-    (!keeps_tolerations
-        || maker.template.is_gated
-        || maker.template.claim_count > 0
-        || has_further_rules(new, present))
-    .then(|| "would be replaced by a pod with other scheduling rules".to_owned())
+    (!keeps_tolerations || maker.template.is_gated || has_further_rules(new, present))
+        .then(|| "would be replaced by a pod with other scheduling rules".to_owned())
 }
 
 /// Names a resource of which more is wanted than held.

@@ -48,6 +48,7 @@ use super::pile::Pile;
 use super::pod::Template;
 use super::selector::equal_to;
 use super::told::GroupedFindings;
+use super::unmodelled::{Unmodelled, UnmodelledPods};
 
 /// Maximum number of tasks in a cell, as in `cell_folder`.
 const TASK_COUNT_MAX: u64 = 10_000_000;
@@ -118,6 +119,7 @@ pub(super) fn assemble(
         task_count: 0,
         examiner,
         findings,
+        unmodelled: UnmodelledPods::default(),
     };
     let mut pods_of: Vec<Vec<&LivePod>> = dump.controllers.iter().map(|_| Vec::new()).collect();
     let mut gated_of = vec![0_u32; dump.controllers.len()];
@@ -155,8 +157,9 @@ pub(super) fn assemble(
             made.map_err(|fault| entry(&origin.place, origin.place.line, &origin.identity, &fault));
         assembly.examiner.skip_if_lenient(made)?;
     }
-    let Assembly { mut cell, mut kube, examiner, findings, .. } = assembly;
+    let Assembly { mut cell, mut kube, examiner, findings, unmodelled, .. } = assembly;
     findings.report(examiner);
+    unmodelled.report(examiner, false);
     if let Some(cause) = cause_of_nothing
         && (cell.machines.is_empty() || cell.jobs.is_empty())
     {
@@ -184,6 +187,7 @@ struct Assembly<'d, 'e> {
     task_count: u64,
     examiner: &'e mut Examiner,
     findings: GroupedFindings,
+    unmodelled: UnmodelledPods,
 }
 
 impl<'d> Assembly<'d, '_> {
@@ -363,9 +367,13 @@ impl<'d> Assembly<'d, '_> {
                 self.note_missing_node(live, node);
             }
         }
+        // Without all of its rules, only the live pods show which nodes the controller chooses.
+        let has_all_rules = !matches!(controller.template.unmodelled, Some(Unmodelled::Value(_)));
         let nodes = self.kube.nodes.iter();
         let nodes = nodes
-            .filter(|node| on.contains_key(node.name.as_str()) || daemon::may_run(pod, node))
+            .filter(|node| {
+                on.contains_key(node.name.as_str()) || has_all_rules && daemon::may_run(pod, node)
+            })
             .map(|node| node.name.clone());
         for node in nodes.collect::<Vec<_>>() {
             let live = on.get(node.as_str()).map_or(&[][..], Vec::as_slice);
@@ -425,6 +433,9 @@ impl<'d> Assembly<'d, '_> {
         let limits: Vec<_> = specs.of_task.iter().map(|&spec| each[spec].limit).collect();
         let borg = each.into_iter().reduce(InBorg::shared).expect("a group has tasks");
         self.report(origin, &name, &group, &borg, specs.unbound_count);
+        if !tied_to_machines {
+            self.count_unmodelled(origin, &name, &group);
+        }
         self.keep(&group, specs);
         let AlikeTasks { pod, tasks, .. } = group;
         let next = UserId::from_index(self.cell.users.len());
@@ -457,6 +468,19 @@ impl<'d> Assembly<'d, '_> {
         });
         self.kube.pods.push(pod);
         Ok(())
+    }
+
+    /// Counts the tasks of a job that are not modelled, or whose replacements would not be.
+    fn count_unmodelled(&mut self, origin: &Origin, name: &str, group: &AlikeTasks<'_>) {
+        for (_, live) in &group.tasks {
+            let own = live.and_then(|live| Some((live, self.dump.unmodelled(&live.template)?)));
+            if let Some((live, unmodelled)) = own {
+                let Origin { place, identity, .. } = &live.origin;
+                self.unmodelled.add(&place.file, &identity.path(), unmodelled);
+            } else if let Some(unmodelled) = &group.template.unmodelled {
+                self.unmodelled.add(&origin.place.file, name, unmodelled);
+            }
+        }
     }
 
     /// Reports to the doctor what policies ignore of a job or do not model, and what is probably a

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cell::internal::Eviction;
 use cell::kube::{Node, Objects};
 use cell::{Cell, MachineId, TaskId};
 
@@ -30,7 +31,7 @@ pub(crate) fn is_virtual(node: &Node) -> bool {
 pub struct Kept {
     /// The nodes, each with the reason.
     pub nodes: BTreeMap<MachineId, String>,
-    /// The pods on them, and with `None` the pending pods that only they could run.
+    /// The pods on them, and with `None` the pending pods that no new node could run.
     pub pods: BTreeMap<TaskId, Option<MachineId>>,
     /// Those of the pods that no new node could run.
     pub pinned: BTreeSet<TaskId>,
@@ -43,25 +44,37 @@ pub(crate) fn may_run_with_volumes(kube: &Objects, task: TaskId, node: &Node) ->
     may_run(kube.pod_of(task), node) && volumes.all(|volume| volume.has_affinity_to(node))
 }
 
+/// Says why nobody knows which other nodes could run a pod. Older cell files have only the flag for claims.
+fn unmodelled(eviction: &Eviction) -> Option<&str> {
+    let of_flag = eviction.claims_device.then_some("claims a device, which is not modelled");
+    eviction.unmodelled.as_deref().or(of_flag)
+}
+
 impl Kept {
     /// Adds the nodes of pods that none of `new_nodes` could run, and then the pods of all kept nodes.
-    pub(super) fn complete(&mut self, cell: &Cell, kube: &Objects, new_nodes: &[&Node]) {
+    pub(super) fn complete(
+        &mut self,
+        cell: &Cell,
+        kube: &Objects,
+        new_nodes: &[&Node],
+        notes: &mut Vec<String>,
+    ) {
         let mut movable = BTreeSet::new();
         for (task, ..) in cell.tasks().filter(|(task, ..)| !is_daemon(cell, kube, *task)) {
             let live = kube.live.pods.get(&task);
             let kind = (task.job, live.map(|pod| pod.spec));
-            let problem = if live.is_some_and(|pod| pod.eviction.claims_device)
-                && home(cell, task).is_some()
-            {
-                "claims a device, which is not modelled"
-            } else if movable.contains(&kind)
-                || new_nodes.iter().any(|node| may_run_with_volumes(kube, task, node))
-            {
-                movable.insert(kind);
-                continue;
-            } else {
-                "has a volume or a rule that allows no new node"
-            };
+            let unmodelled = live.and_then(|pod| unmodelled(&pod.eviction));
+            let problem =
+                if let Some(unmodelled) = unmodelled.filter(|_| home(cell, task).is_some()) {
+                    unmodelled
+                } else if movable.contains(&kind)
+                    || new_nodes.iter().any(|node| may_run_with_volumes(kube, task, node))
+                {
+                    movable.insert(kind);
+                    continue;
+                } else {
+                    "has a volume or a rule that allows no new node"
+                };
             let name = match live.filter(|pod| !pod.name.is_empty()) {
                 Some(pod) => format!("{}/{}", kube.pod_of(task).namespace, pod.name),
                 None => cell.task_name(task),
@@ -74,6 +87,11 @@ impl Kept {
                 self.nodes.entry(machine).or_insert_with(|| format!("{name} {problem}"));
                 self.pods.insert(task, None);
                 self.pinned.insert(task);
+            }
+            // Only what the model does not know could let this pending pod run anywhere.
+            if let Some(unmodelled) = unmodelled.filter(|_| !self.pods.contains_key(&task)) {
+                notes.push(format!("the pending pod {name} is left out, because it {unmodelled}"));
+                self.pods.insert(task, None);
             }
         }
         let homes = cell.tasks().map(|(task, ..)| (task, home(cell, task)));

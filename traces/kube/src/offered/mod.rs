@@ -106,6 +106,7 @@ impl Offering {
             cell,
             kube,
             &Vec::from_iter(nameless.iter().chain(nodes.iter().map(|offer| &offer.node))),
+            &mut notes,
         );
         // A present node counts for one offer, even if several rows have its type.
         let mut counted: BTreeSet<String> =

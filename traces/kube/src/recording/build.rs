@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::{RecordedSpec, Recording};
-use cell::kube::{Labels, LivePod, LiveSpec, Objects, Selector, Volume};
+use cell::kube::{Labels, LivePod, LiveSpec, NODE_NAME_FIELD, Objects, Selector, Volume};
 use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState, UserId};
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
@@ -115,14 +115,19 @@ fn specs_in_borg(log: &Log, facts: &LabelFacts) -> Result<BTreeMap<usize, InBorg
                 continue;
             }
             let spec = &log.pods.specs[position];
-            let described = in_borg(&spec.pod, &[], &spec.annotated, facts).map_err(|fault| {
-                let identity = Identity {
-                    kind: Kind::Pod,
-                    namespace: pod.owner.namespace.clone(),
-                    name: pod.name.clone(),
-                };
-                entry(&pod.place, pod.place.line, &identity, &fault.within("spec"))
-            })?;
+            let mut described =
+                in_borg(&spec.pod, &[], &spec.annotated, facts).map_err(|fault| {
+                    let identity = Identity {
+                        kind: Kind::Pod,
+                        namespace: pod.owner.namespace.clone(),
+                        name: pod.name.clone(),
+                    };
+                    entry(&pod.place, pod.place.line, &identity, &fault.within("spec"))
+                })?;
+            if spec.unmodelled.is_some() {
+                // The name of its node would make each such pod a job of its own. Every policy obeys the pod's affinity anyway.
+                described.constraints.retain(|constraint| constraint.attribute != NODE_NAME_FIELD);
+            }
             all.insert(position, described);
         }
     }
@@ -337,6 +342,7 @@ impl<'a> Builder<'a> {
         set_bands(&mut cell, &kube);
         let absent = nodes::absent(&recording.nodes, log.begin_us);
         kube.namespaces = namespaces(&log.namespaces, &kube.pods);
+        kube.live.kubelet_versions = log.kubelet_versions.iter().cloned().collect();
         kube.live.recording = Some(recording);
         cell.kube = Some(Box::new(kube));
         outside.sort_unstable();
@@ -366,7 +372,7 @@ fn report_unmodelled(
     examiner: &mut Examiner,
 ) -> bool {
     let pod = demand.stays[0].pod;
-    let mut is_modelled = true;
+    let mut is_modelled = spec.unmodelled.is_none();
     for (applies, kind, note) in [
         (
             volume_count < spec.claims.len(),
@@ -376,7 +382,7 @@ fn report_unmodelled(
         (
             spec.claims_device,
             FindingKind::UnmodelledClaim,
-            "pods that claim a device, which is ignored",
+            "pods that claim a device, which is not modelled",
         ),
         (
             spec.has_other_scheduler,

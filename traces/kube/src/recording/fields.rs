@@ -1,10 +1,14 @@
-//! The fields that a recorder stores. Whatever is not listed here never reaches a file.
+//! The fields that a recorder stores. No other value ever reaches a file.
 
 use cell::kube::{HOSTNAME, NODE_NAME_FIELD, Volume};
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-use self::Rule::{Annotations, Fields, Keep, Key, Labels, Name, NameUnless, Only, ValueOfKey};
+use self::Rule::{
+    Annotations, Fields, Keep, Key, Labels, Name, NameUnless, Only, Rules, ValueOfKey, Version,
+};
 use super::log::IGNORED_TAINTS;
 use super::nodes::CLOSING_TAINTS;
 use crate::assemble::NAMESPACE_NAME;
@@ -15,6 +19,8 @@ use crate::offered::kept::CONTROL_PLANE;
 use crate::offered::pools::{
     ARCH, OLD_INSTANCE_TYPE, OS, PASSING_TAINTS, POOL_LABELS, SPOT_LABELS,
 };
+use crate::typed::fields_of;
+use crate::unmodelled::{GANG_ANNOTATIONS, GANG_LABELS};
 
 /// What is stored of a value. The rule of a list holds for each of its items.
 #[derive(Clone, Copy, Debug)]
@@ -31,52 +37,95 @@ enum Rule {
     Labels,
     Annotations,
     Fields(&'static [(&'static str, Rule)]),
+    /// The fields of a type that decides where a pod runs. The function returns all fields that the type has today. Of any other
+    /// field only the name is stored, so that a replay knows that it does not understand the pod.
+    Rules(fn() -> &'static [&'static str], &'static [(&'static str, Rule)]),
+    /// The version of a kubelet, without the suffix of its vendor.
+    Version,
     Only(fn(&Value) -> bool, &'static Rule),
 }
 
-const REQUIREMENT: Rule = Fields(&[("key", Key), ("operator", Keep), ("values", ValueOfKey)]);
-const SELECTOR: Rule = Fields(&[("matchLabels", Labels), ("matchExpressions", REQUIREMENT)]);
-const NODE_TERM: Rule = Fields(&[("matchExpressions", REQUIREMENT), ("matchFields", REQUIREMENT)]);
-const NODE_SELECTOR: Rule = Fields(&[("nodeSelectorTerms", NODE_TERM)]);
-const POD_TERM: Rule = Fields(&[
-    ("topologyKey", Key),
-    ("labelSelector", SELECTOR),
-    ("namespaces", Name),
-    ("namespaceSelector", SELECTOR),
-    ("matchLabelKeys", Key),
-    ("mismatchLabelKeys", Key),
-]);
+const REQUIREMENT: Rule = Rules(
+    fields_of::<core::NodeSelectorRequirement>,
+    &[("key", Key), ("operator", Keep), ("values", ValueOfKey)],
+);
+const SELECTOR: Rule = Rules(
+    fields_of::<LabelSelector>,
+    &[("matchLabels", Labels), ("matchExpressions", REQUIREMENT)],
+);
+const NODE_TERM: Rule = Rules(
+    fields_of::<core::NodeSelectorTerm>,
+    &[("matchExpressions", REQUIREMENT), ("matchFields", REQUIREMENT)],
+);
+const NODE_SELECTOR: Rule =
+    Rules(fields_of::<core::NodeSelector>, &[("nodeSelectorTerms", NODE_TERM)]);
+const POD_TERM: Rule = Rules(
+    fields_of::<core::PodAffinityTerm>,
+    &[
+        ("topologyKey", Key),
+        ("labelSelector", SELECTOR),
+        ("namespaces", Name),
+        ("namespaceSelector", SELECTOR),
+        ("matchLabelKeys", Key),
+        ("mismatchLabelKeys", Key),
+    ],
+);
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
-const NODE_AFFINITY: Rule = Fields(&[
-    (REQUIRED, NODE_SELECTOR),
-    (PREFERRED, Fields(&[("weight", Keep), ("preference", NODE_TERM)])),
-]);
-const POD_AFFINITY: Rule = Fields(&[
-    (REQUIRED, POD_TERM),
-    (PREFERRED, Fields(&[("weight", Keep), ("podAffinityTerm", POD_TERM)])),
-]);
-const SPREAD: Rule = Fields(&[
-    ("maxSkew", Keep),
-    ("topologyKey", Key),
-    ("whenUnsatisfiable", Keep),
-    ("labelSelector", SELECTOR),
-    ("minDomains", Keep),
-    ("nodeAffinityPolicy", Keep),
-    ("nodeTaintsPolicy", Keep),
-    ("matchLabelKeys", Key),
-]);
-const TAINT_OR_TOLERATION: Rule = Fields(&[
-    ("key", Key),
-    ("operator", Keep),
-    ("value", ValueOfKey),
-    ("effect", Keep),
-    ("tolerationSeconds", Keep),
-]);
+const NODE_AFFINITY: Rule = Rules(
+    fields_of::<core::NodeAffinity>,
+    &[
+        (REQUIRED, NODE_SELECTOR),
+        (
+            PREFERRED,
+            Rules(
+                fields_of::<core::PreferredSchedulingTerm>,
+                &[("weight", Keep), ("preference", NODE_TERM)],
+            ),
+        ),
+    ],
+);
+const POD_AFFINITY: Rule = Rules(
+    fields_of::<core::PodAffinity>,
+    &[
+        (REQUIRED, POD_TERM),
+        (
+            PREFERRED,
+            Rules(
+                fields_of::<core::WeightedPodAffinityTerm>,
+                &[("weight", Keep), ("podAffinityTerm", POD_TERM)],
+            ),
+        ),
+    ],
+);
+const SPREAD: Rule = Rules(
+    fields_of::<core::TopologySpreadConstraint>,
+    &[
+        ("maxSkew", Keep),
+        ("topologyKey", Key),
+        ("whenUnsatisfiable", Keep),
+        ("labelSelector", SELECTOR),
+        ("minDomains", Keep),
+        ("nodeAffinityPolicy", Keep),
+        ("nodeTaintsPolicy", Keep),
+        ("matchLabelKeys", Key),
+    ],
+);
+const TAINT: Rule = Fields(&[("key", Key), ("value", ValueOfKey), ("effect", Keep)]);
+const TOLERATION: Rule = Rules(
+    fields_of::<core::Toleration>,
+    &[
+        ("key", Key),
+        ("operator", Keep),
+        ("value", ValueOfKey),
+        ("effect", Keep),
+        ("tolerationSeconds", Keep),
+    ],
+);
 
 /// The API server has already copied limits to missing requests, and the ports of a pod in the host's network to `hostPort`.
-const REQUESTS: Rule = Fields(&[("requests", Keep)]);
+const REQUESTS: Rule = Rules(fields_of::<core::ResourceRequirements>, &[("requests", Keep)]);
 const PORT: Rule = Only(
     |port| port.get("hostPort").is_some(),
     &Fields(&[("hostPort", Keep), ("protocol", Keep), ("hostIP", NameUnless("0.0.0.0"))]),
@@ -88,30 +137,37 @@ const CLAIM: Rule = Only(
     &Fields(&[("persistentVolumeClaim", Fields(&[("claimName", Name)]))]),
 );
 
-const POD_SPEC: Rule = Fields(&[
-    ("nodeName", Name),
-    ("containers", CONTAINER),
-    ("initContainers", CONTAINER),
-    ("resources", REQUESTS),
-    ("overhead", Keep),
-    ("priority", Keep),
-    ("preemptionPolicy", Keep),
-    ("nodeSelector", Labels),
-    (
-        "affinity",
-        Fields(&[
-            ("nodeAffinity", NODE_AFFINITY),
-            ("podAffinity", POD_AFFINITY),
-            ("podAntiAffinity", POD_AFFINITY),
-        ]),
-    ),
-    ("tolerations", TAINT_OR_TOLERATION),
-    ("topologySpreadConstraints", SPREAD),
-    ("volumes", CLAIM),
-    ("schedulerName", NameUnless("default-scheduler")),
-    ("schedulingGates", Fields(&[("name", Name)])),
-    ("resourceClaims", Fields(&[("name", Name)])),
-]);
+const POD_SPEC: Rule = Rules(
+    fields_of::<core::PodSpec>,
+    &[
+        ("nodeName", Name),
+        ("containers", CONTAINER),
+        ("initContainers", CONTAINER),
+        ("resources", REQUESTS),
+        ("overhead", Keep),
+        ("priority", Keep),
+        ("preemptionPolicy", Keep),
+        ("nodeSelector", Labels),
+        (
+            "affinity",
+            Rules(
+                fields_of::<core::Affinity>,
+                &[
+                    ("nodeAffinity", NODE_AFFINITY),
+                    ("podAffinity", POD_AFFINITY),
+                    ("podAntiAffinity", POD_AFFINITY),
+                ],
+            ),
+        ),
+        ("tolerations", TOLERATION),
+        ("topologySpreadConstraints", SPREAD),
+        ("volumes", CLAIM),
+        ("schedulerName", NameUnless("default-scheduler")),
+        ("schedulingGates", Fields(&[("name", Name)])),
+        ("resourceClaims", Fields(&[("name", Name)])),
+        ("schedulingGroup", Fields(&[("podGroupName", Name)])),
+    ],
+);
 
 const CONDITION: Rule = Only(
     |condition| condition["type"] == "DisruptionTarget" || condition["type"] == "PodResizePending",
@@ -127,6 +183,10 @@ const POD_STATUS: Rule = Fields(&[
     ("conditions", CONDITION),
     ("containerStatuses", CONTAINER_STATUS),
     ("initContainerStatuses", CONTAINER_STATUS),
+    (
+        "extendedResourceClaimStatus",
+        Fields(&[("requestMappings", Fields(&[("resourceName", Keep)]))]),
+    ),
 ]);
 
 const OWNER: Rule = Only(
@@ -165,8 +225,14 @@ pub const RECORDED_KINDS: [RecordedKind; 7] = [
         plural: "nodes",
         fields: &[
             ("metadata", LABELLED),
-            ("spec", Fields(&[("taints", TAINT_OR_TOLERATION), ("unschedulable", Keep)])),
-            ("status", Fields(&[("allocatable", Keep)])),
+            ("spec", Fields(&[("taints", TAINT), ("unschedulable", Keep)])),
+            (
+                "status",
+                Fields(&[
+                    ("allocatable", Keep),
+                    ("nodeInfo", Fields(&[("kubeletVersion", Version)])),
+                ]),
+            ),
         ],
     },
     RecordedKind {
@@ -280,6 +346,18 @@ impl Redaction {
                 (!read.is_empty()).then_some(read)?.into()
             }
             Fields(rules) => value.is_object().then(|| self.fields(rules, value))?.into(),
+            Rules(known, rules) => {
+                let mut stored = self.fields(rules, value);
+                let known = known();
+                for (key, field) in value.as_object()? {
+                    let is_empty = field.is_null() || field.as_array().is_some_and(Vec::is_empty);
+                    if !is_empty && !known.contains(&key.as_str()) {
+                        stored.insert(key.clone(), true.into());
+                    }
+                }
+                stored.into()
+            }
+            Version => value.as_str()?.split(['-', '+']).next()?.into(),
             Only(is_read, rule) => is_read(value).then(|| self.apply(*rule, value, parent))??,
         })
     }
@@ -300,6 +378,7 @@ impl Redaction {
         let is_known = has_public_values(key)
             || [HOSTNAME, NODE_NAME_FIELD, NAMESPACE_NAME, "type"].contains(&key)
             || POOL_LABELS.contains(&key)
+            || GANG_LABELS.contains(&key)
             || role.is_some_and(|role| role == "etcd" || CONTROL_PLANE.contains(&role));
         if is_known {
             return key.to_owned();
@@ -346,6 +425,8 @@ fn annotation(key: &str, value: &Value) -> Option<Value> {
         Some((value == "true").to_string().into())
     } else if key == MIRROR || POD_PROTECTIONS.contains(&key) || NODE_PROTECTIONS.contains(&key) {
         Some((value != "false").to_string().into())
+    } else if GANG_ANNOTATIONS.contains(&key) {
+        Some("true".into())
     } else {
         [gpu_share::COUNT, gpu_share::MILLI, gpu_share::MODEL].contains(&key).then(|| value.clone())
     }

@@ -1,6 +1,6 @@
 //! Follows the lines of a recording, and keeps what each object has been over time. Times count from the first line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cell::internal::RecordedBudget;
 use cell::kube::{DisruptionBudget, Labels, Node, Volume};
@@ -21,6 +21,7 @@ use crate::fault::Fault;
 use crate::kind::Kind;
 use crate::objects::{Reading, identity};
 use crate::tree::{Spot, Tree};
+use crate::unmodelled::Unmodelled;
 
 /// The maximum length of a recording: ten years.
 const LENGTH_US_MAX: u64 = 3653 * 86_400 * SECOND_US;
@@ -73,6 +74,12 @@ pub(super) struct Log {
     /// The selectors of services, by namespace and name.
     pub services: BTreeMap<String, BTreeMap<String, Labels>>,
     pub volumes: BTreeMap<String, Volume>,
+    /// The volumes whose node affinity is not understood.
+    pub unmodelled_volumes: BTreeMap<String, Unmodelled>,
+    /// The versions that the kubelets have had.
+    pub kubelet_versions: BTreeSet<String>,
+    /// The objects whose unknown values the doctor has been told.
+    reported: BTreeSet<Identity>,
     /// The volumes that each claim has had, by namespace and name.
     pub claims: BTreeMap<(String, String), Vec<Since<String>>>,
 }
@@ -143,6 +150,7 @@ impl Log {
                     line.kind,
                     line.object().expect("the parser has checked that"),
                     place,
+                    examiner,
                 )?;
             }
         }
@@ -193,6 +201,7 @@ impl Log {
         change: LineType,
         spot: &Spot,
         place: &Place,
+        examiner: &mut Examiner,
     ) -> Result<(), TraceError> {
         let [api_version, kind_name] =
             ["apiVersion", "kind"].map(|key| spot.text(key).unwrap_or_default());
@@ -216,7 +225,7 @@ impl Log {
             self.look_for_beginning(change, &identity.kind, spot);
         }
 
-        let reading = Reading::new(identity, api_version, spot, place.clone());
+        let reading = Reading::new(identity, api_version, spot, place.clone()).recorded();
         let followed = if reading.identity.kind == Kind::Pod {
             self.last_pod_us = self.now_us;
             self.pods.follow(&reading, change == LineType::Deleted, self.now_us)
@@ -226,6 +235,9 @@ impl Log {
         } else {
             self.update(&reading)
         };
+        if reading.values.first().is_some() && self.reported.insert(reading.identity.clone()) {
+            reading.report_unknown_value(examiner);
+        }
         followed.map_err(|fault| entry(place, place.line, &reading.identity, &fault))
     }
 
@@ -255,7 +267,8 @@ impl Log {
     fn update(&mut self, reading: &Reading<'_>) -> Result<(), Fault> {
         let Identity { namespace, name, .. } = reading.identity.clone();
         match crate::contents::object(reading)? {
-            Object::Node { node, protection, .. } => {
+            Object::Node { node, protection, version, .. } => {
+                self.kubelet_versions.extend(version);
                 self.update_node(reading, node, protection.is_some())
             }
             Object::Budget(budget) => {
@@ -265,7 +278,10 @@ impl Log {
                     BudgetLog { budget: budget.without_status(), recorded },
                 );
             }
-            Object::Volume { volume, .. } => _ = self.volumes.insert(name, volume),
+            Object::Volume { volume, unmodelled, .. } => {
+                self.unmodelled_volumes.extend(unmodelled.map(|why| (name.clone(), why)));
+                self.volumes.insert(name, volume);
+            }
             Object::Claim(Some(volume)) => self
                 .claims
                 .entry((namespace, name))

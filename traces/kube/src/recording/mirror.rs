@@ -17,6 +17,7 @@ use crate::fault::Fault;
 use crate::kind::Kind;
 use crate::objects::Reading;
 use crate::offered::kept::is_virtual;
+use crate::unmodelled::Unmodelled;
 
 /// A pod that has not ended. This is unstable.
 #[derive(Clone, Debug, PartialEq)]
@@ -163,7 +164,8 @@ impl Mirror {
 
         let spot = spot_of(Redaction::default().stored(kind, object));
         let reading =
-            Reading::new(identity, kind.api_version, &spot, Place { file: "".into(), line: 0 });
+            Reading::new(identity, kind.api_version, &spot, Place { file: "".into(), line: 0 })
+                .recorded();
         let read = if reading.identity.kind == Kind::Pod {
             self.update_pod(&reading, &uid, seconds(&metadata(object, "creationTimestamp")))
         } else {
@@ -247,9 +249,14 @@ impl Mirror {
             Some(pod) => Rc::clone(&pod.spec),
             None => Rc::new(Spec::of(reading)?),
         };
+        let node = text("spec.nodeName")?.map(str::to_owned);
+        // A policy that lacks one of the pod's rules should not choose its node. Once the pod is bound, it takes room like any other.
+        if let (None, Some(unknown @ Unmodelled::Value(_))) = (&node, &spec.unmodelled) {
+            return Err(Fault::of("spec", unknown));
+        }
         let pod = MirroredPod {
             path: format!("{}/{}", reading.identity.namespace, reading.identity.name),
-            node: text("spec.nodeName")?.map(str::to_owned),
+            node,
             scheduler: text("spec.schedulerName")?.unwrap_or("default-scheduler").to_owned(),
             created,
             started: text("status.startTime")?.and_then(seconds),
@@ -275,4 +282,31 @@ fn replace<T: PartialEq>(map: &mut BTreeMap<String, T>, key: String, value: T) -
     let differs = map.get(&key) != Some(&value);
     map.insert(key, value);
     differs
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::recording::fields::RECORDED_KINDS;
+
+    #[test]
+    fn a_pod_with_an_unknown_value_is_left_out_only_until_it_is_bound() {
+        let kind = RECORDED_KINDS.iter().find(|kind| kind.name == "Pod").unwrap();
+        let metadata = json!({"name": "pay", "namespace": "shop", "uid": "pay"});
+        let containers = json!([{"name": "main", "resources": {"requests": {"cpu": "2"}}}]);
+        let tolerations = json!([{"key": "uptime", "operator": "Gt", "value": "950"}]);
+        let spec = json!({"containers": containers, "tolerations": tolerations});
+        let mut pod = json!({"metadata": metadata, "spec": spec});
+        let mut mirror = Mirror::default();
+
+        mirror.update(kind, &pod);
+        assert!(matches!(mirror.take_news()[..], [News::Unreadable(_)]));
+        assert!(mirror.pods().is_empty());
+
+        pod["spec"]["nodeName"] = "a".into();
+        mirror.update(kind, &pod);
+        assert_eq!(mirror.pods()["pay"].requests.cpu, cell::MilliCpu(2000));
+    }
 }

@@ -1,6 +1,7 @@
 //! A Kubernetes cluster over time, from the events of its watches. `docs/reference/kube-recordings.md` has the rules.
 //!
-//! `lines` parses a line, and `log` follows the objects, with `pods` for the life of a pod. `nodes` then makes a row of each
+//! `lines` parses a line, and `log` follows the objects, with `pods` for the life of a pod. `pinned` ties the pods
+//! that are not modelled to their nodes. `nodes` then makes a row of each
 //! state of a node, `demand` joins victims with their replacements, and `build` makes the history.
 //! `pools` gives such a history other nodes. `fields` chooses what a recorder stores.
 //!
@@ -14,6 +15,7 @@ mod log;
 pub mod mirror;
 pub mod mirror_cell;
 mod nodes;
+mod pinned;
 mod pods;
 pub mod pools;
 
@@ -105,6 +107,7 @@ pub fn history(text: RecordingText<'_>, examiner: &mut Examiner) -> Result<Histo
         given: given.clone(),
         problem: problem.to_owned(),
     })?;
+    pinned::pin_unmodelled_pods(&mut log, examiner);
     let history = build::history(&log, &text.file, examiner)?;
     if history.cell.machines.is_empty() || history.lives.is_empty() {
         let what = if history.cell.machines.is_empty() { "node" } else { "pod" };

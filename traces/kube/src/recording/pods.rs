@@ -8,12 +8,14 @@ use traces_model::history::ActEnd;
 use traces_model::place::Place;
 
 use super::log::Since;
+use crate::device::{self, ResourceNames};
 use crate::dump::Identity;
 use crate::fault::Fault;
 use crate::gpu_share::Annotated;
 use crate::objects::Reading;
 use crate::selector::equal_to;
 use crate::tree::{Spot, Tree, digest};
+use crate::unmodelled::Unmodelled;
 
 /// What a pod asks for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +31,7 @@ pub(super) struct Spec {
     pub keeps_node: bool,
     pub claims_device: bool,
     pub has_other_scheduler: bool,
+    pub unmodelled: Option<Unmodelled>,
 }
 
 /// The controller of a pod, or the pod itself if it has none.
@@ -98,6 +101,8 @@ pub(super) struct PodLog {
     pub node: Option<Since<String>>,
     /// `status.startTime` in seconds since 1970.
     pub start: Option<i64>,
+    /// The resources for which the status has shown a generated claim.
+    pub devices: ResourceNames,
     /// The reason in the condition `DisruptionTarget`.
     disruption: Option<Fate>,
     /// From this time on, a controller may replace the pod.
@@ -133,6 +138,7 @@ impl PodLog {
                 _ => Fate::Displaced,
             },
         );
+        self.devices.extend(device::named_in_status(spot));
         if let Some(node) = text_at(spot, "spec.nodeName")? {
             self.node.get_or_insert_with(|| Since { time_us: now_us, value: node.to_owned() });
         }
@@ -206,6 +212,7 @@ impl Pods {
                 specs: Vec::new(),
                 node: None,
                 start: start.and_then(|text| text.parse().ok()).map(jiff::Timestamp::as_second),
+                devices: ResourceNames::new(),
                 disruption: None,
                 fate: None,
                 grace_end: None,
@@ -227,13 +234,17 @@ impl Pods {
         if let Some(&known) = self.spec_by_digest.get(&key) {
             return Ok(known);
         }
-        let position =
-            *self.spec_by_content.entry(Rc::new(Spec::of(reading)?)).or_insert_with_key(|spec| {
-                self.specs.push(Rc::clone(spec));
-                self.specs.len() - 1
-            });
+        let position = self.add_spec(Spec::of(reading)?);
         self.spec_by_digest.insert(key, position);
         Ok(position)
+    }
+
+    /// Returns the position of a spec, which is added unless an equal one is known.
+    pub(super) fn add_spec(&mut self, spec: Spec) -> usize {
+        *self.spec_by_content.entry(Rc::new(spec)).or_insert_with_key(|spec| {
+            self.specs.push(Rc::clone(spec));
+            self.specs.len() - 1
+        })
     }
 }
 
@@ -281,12 +292,6 @@ impl Spec {
         let claims = items(reading.spot, "spec.volumes")
             .iter()
             .filter_map(|volume| volume.get("persistentVolumeClaim")?.text("claimName"));
-        let seconds = |toleration: &Spot| {
-            let Tree::Signed(seconds) = toleration.get("tolerationSeconds")?.tree else {
-                return None;
-            };
-            u32::try_from(seconds.max(0)).ok()
-        };
 
         let mut pod = Pod {
             priority: template.priority.unwrap_or(0),
@@ -313,17 +318,14 @@ impl Spec {
             pod,
             annotated: Annotated { unread: None, ..template.annotated },
             claims: claims.map(str::to_owned).collect(),
-            toleration_seconds: items(reading.spot, "spec.tolerations")
-                .iter()
-                .map(seconds)
-                .collect(),
+            toleration_seconds: template.toleration_seconds,
             is_gated: template.is_gated,
             is_daemon,
             keeps_node: live.marks.protection.is_some()
-                || template.claim_count > 0
                 || owner.kind == "Pod" && !live.marks.is_safe_to_evict,
             claims_device: template.claim_count > 0,
             has_other_scheduler: template.other_scheduler.is_some(),
+            unmodelled: template.unmodelled,
         })
     }
 }
