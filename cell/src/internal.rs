@@ -6,6 +6,7 @@ pub use crate::kube::eviction::{DrainedNode, Eviction, JobRetries};
 pub use crate::kube::recording::{
     BudgetRule, PodCount, RecordedBudget, RecordedNode, RecordedSpec, Recording,
 };
+pub use crate::kube::service::{ReplicatedService, RollingUpdate, RolloutPace};
 pub use crate::live::closure::{Closure, ClosureChange, ClosureReason};
 pub use crate::live::cordon::CordonStatus;
 pub use crate::live::gpu_only::{GPU_ONLY_ATTRIBUTE, NAME_ATTRIBUTE};

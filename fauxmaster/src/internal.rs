@@ -11,9 +11,14 @@ use traces::Trace;
 use crate::compact::{self, CompactError, CompactOptions, CompactRules};
 pub use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed, shortened};
 pub use crate::focus::{AGAINST_RECORD, ASKED_FOR, Focus, Measure};
+pub use crate::kube::aftermath::{Aftermath, Need, Shortage, Testbed};
 use crate::kube::config::policy_by_name;
 pub use crate::kube::eviction::{Consent, kept_nodes, movers};
-pub use crate::kube::move_limits::{count_csi_nodes_as_read, limit_moves};
+pub use crate::kube::headroom::{
+    Displaced, Headroom, LOSS_COUNT_MAX, Loss, NEEDS_ZONES, TRIALS_PER_SESSION, zone_of,
+};
+pub use crate::kube::move_limits::{count_csi_nodes_as_read, limit_moves, pace_budgets};
+pub use crate::kube::rollouts::{Hang, Rollout, Rollouts, add_next_revisions};
 pub use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::Drains;
 pub use crate::kube::serve::ServeArgs;
@@ -59,7 +64,7 @@ pub fn metrics_for(input: &Input, resamples: bool) -> Vec<String> {
 
 /// Returns the pods and nodes of a cluster that a drain leaves alone, as `removable` has them.
 #[must_use]
-pub fn drain_scope(start: &Snapshot<'_>, options: &PassOptions<'_>, consent: Consent) -> Scope {
+pub fn drain_scope(start: &Snapshot<'_>, options: &PassOptions<'_>, consent: &Consent) -> Scope {
     start
         .cell()
         .kube

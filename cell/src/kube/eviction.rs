@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct Eviction {
     /// Why the pod must not be evicted, as the end of a sentence that begins with its name.
     pub obstacle: Option<String>,
-    /// A volume whose data would be lost or left behind, unless an annotation allows that.
-    pub local_data: Option<String>,
+    /// The names of the volumes whose data would be lost or left behind, unless an annotation allows that.
+    #[serde(default)]
+    pub local_volumes: Vec<String>,
     /// Whether `kubectl drain` needs `--delete-emptydir-data`.
     pub has_empty_dir: bool,
     /// Whether the pod has a resource claim.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::eviction::{DrainedNode, Eviction};
+use super::service::ReplicatedService;
 use super::{Amounts, NodeTerm, Objects, Pod, Requirement};
 use crate::id::{JobId, MachineId, TaskId};
 
@@ -33,6 +34,10 @@ pub struct Live {
     #[doc(hidden)]
     #[serde(default)]
     pub daemon_sets: BTreeMap<String, Pod>,
+    /// The controllers whose replicas keep running. This is unstable.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub services: Vec<ReplicatedService>,
     /// What changes over time, if the cluster was recorded. This is unstable.
     #[doc(hidden)]
     #[serde(default)]

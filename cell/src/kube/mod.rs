@@ -14,6 +14,7 @@ mod pod;
 pub(crate) mod recording;
 mod requests;
 mod selector;
+pub(crate) mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use cell::kube::Objects;
+use cell::kube::{DisruptionBudget, LivePod, Objects, Pod};
 use cell::{Cell, JobId, TaskId};
 use scheduler::Snapshot;
 
 const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 
 /// The losses that the user accepts.
-#[derive(clap::Args, Clone, Copy, Debug, Default)]
+#[derive(clap::Args, Clone, Debug, Default)]
 pub struct Consent {
     /// Also move pods that have no controller.
     ///
@@ -22,6 +22,37 @@ pub struct Consent {
     /// Their replacements start without the data in those volumes.
     #[arg(long)]
     pub lose_local_data: bool,
+    /// Accept the loss of the emptyDir or hostPath volumes with these names.
+    ///
+    /// For example, istio-data,workload-socket. A pod with any other such volume still keeps its node.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub lose_volumes: Vec<String>,
+}
+
+/// Returns how many evictions each disruption budget allows in a whole drain.
+///
+/// A budget that allows one eviction now allows the next one when the replacement is ready, so it only sets the pace. That
+/// does not hold if the drain may evict a pod of the budget that nothing replaces.
+pub(super) fn evictions_allowed(kube: &Objects, consent: &Consent) -> Vec<i64> {
+    let is_bare = |pod: &&LivePod| consent.force && !pod.name.is_empty() && !pod.has_controller;
+    let bare_pods = Vec::from_iter(kube.live.pods.values().filter(is_bare));
+    let all_pods = i64::try_from(kube.live.pods.len()).unwrap_or(i64::MAX);
+    let allowed = |budget: &DisruptionBudget| {
+        let covers_bare_pod =
+            bare_pods.iter().any(|pod| covers(budget, &kube.live.specs[pod.spec].pod));
+        if budget.allowed <= 0 || covers_bare_pod {
+            budget.allowed
+        } else {
+            budget.allowed.max(all_pods)
+        }
+    };
+    kube.budgets.iter().map(allowed).collect()
+}
+
+/// Unlike in preemption, an empty selector covers the whole namespace.
+fn covers(budget: &DisruptionBudget, pod: &Pod) -> bool {
+    budget.namespace == pod.namespace
+        && budget.selector.as_ref().is_some_and(|selector| selector.matches(&pod.labels))
 }
 
 /// Says why a node has to stay, whether or not its [`movers`] can move.
@@ -66,7 +97,7 @@ pub fn movers(snapshot: &Snapshot<'_>, row: usize) -> Vec<TaskId> {
 
 /// Lists the nodes that have to stay whether or not their pods would fit elsewhere, each with the reason.
 #[must_use]
-pub fn kept_nodes(snapshot: &Snapshot<'_>, consent: Consent) -> Vec<(String, String)> {
+pub fn kept_nodes(snapshot: &Snapshot<'_>, consent: &Consent) -> Vec<(String, String)> {
     let cell = snapshot.cell();
     if cell.kube.is_none() {
         return Vec::new();
@@ -86,7 +117,7 @@ pub fn kept_nodes(snapshot: &Snapshot<'_>, consent: Consent) -> Vec<(String, Str
 pub(super) struct Evictions<'a> {
     cell: &'a Cell,
     kube: &'a Objects,
-    consent: Consent,
+    consent: &'a Consent,
     /// Evictions that each disruption budget still allows.
     allowed: Vec<i64>,
     /// The evicted pods of each job that counts them as failures.
@@ -94,13 +125,13 @@ pub(super) struct Evictions<'a> {
 }
 
 impl<'a> Evictions<'a> {
-    pub(super) fn none(cell: &'a Cell, consent: Consent) -> Self {
+    pub(super) fn none(cell: &'a Cell, consent: &'a Consent) -> Self {
         let kube = cell.kube.as_deref().expect("it is a cluster");
         Self {
             cell,
             kube,
             consent,
-            allowed: kube.budgets.iter().map(|budget| budget.allowed).collect(),
+            allowed: evictions_allowed(kube, consent),
             failures: BTreeMap::new(),
         }
     }
@@ -127,11 +158,15 @@ impl<'a> Evictions<'a> {
         if !pod.has_controller && !self.consent.force {
             return Err("has no controller that would replace it (see --force)".to_owned());
         }
-        if let Some(volume) =
-            pod.eviction.local_data.as_ref().filter(|_| !self.consent.lose_local_data)
-        {
+        let Consent { lose_local_data, lose_volumes, .. } = self.consent;
+        let volumes = pod.eviction.local_volumes.iter();
+        let needed = volumes.filter(|volume| !lose_local_data && !lose_volumes.contains(volume));
+        let needed = Vec::from_iter(needed.map(|volume| format!("{volume:?}")));
+        if !needed.is_empty() {
             return Err(format!(
-                "would lose the data in its volume {volume} (see --lose-local-data)"
+                "would lose the data in its {} {} (see --lose-volumes and --lose-local-data)",
+                if needed.len() == 1 { "volume" } else { "volumes" },
+                needed.join(", ")
             ));
         }
         if let Some(job) = &pod.eviction.job {
@@ -150,11 +185,8 @@ impl<'a> Evictions<'a> {
     /// Applies the rules of the Eviction API.
     fn charge_budget(&mut self, task: TaskId) -> Result<(), String> {
         let (pod, live) = (self.kube.pod_of(task), &self.kube.live);
-        // Unlike in preemption, an empty selector covers the whole namespace.
-        let mut covering = self.kube.budgets.iter().enumerate().filter(|(_, budget)| {
-            budget.namespace == pod.namespace
-                && budget.selector.as_ref().is_some_and(|selector| selector.matches(&pod.labels))
-        });
+        let budgets = self.kube.budgets.iter().enumerate();
+        let mut covering = budgets.filter(|(_, budget)| covers(budget, pod));
         let Some((position, _)) = covering.next() else { return Ok(()) };
         if covering.next().is_some() {
             return Err("has several disruption budgets, and so cannot be evicted".to_owned());
@@ -164,6 +196,9 @@ impl<'a> Evictions<'a> {
             && live.pods.get(&task).is_some_and(|pod| pod.is_unready)
         {
             return Ok(());
+        }
+        if self.kube.budgets[position].allowed <= 0 {
+            return Err("has a disruption budget that allows no eviction".to_owned());
         }
         if self.allowed[position] <= 0 {
             return Err("would exceed its disruption budget".to_owned());

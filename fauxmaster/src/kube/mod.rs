@@ -6,8 +6,10 @@
 //! - [`capacity`] and [`scale_down`]: how many more pods fit on a cluster, and which nodes it could do without.
 //! - `connection`, `record` and `serve`: log in to a running cluster, write its history to a file, and place its pods.
 //! - `eviction` and `safe_drain`: which pods may be evicted, and which drains hold under the cluster's own scheduler.
+//! - `aftermath`, with `rollouts`, `headroom` and `weak_spots`: whether a cluster still works after a drain.
 //! - `drain_commands`: the calls of `kubectl` that carry a drain out.
 
+pub(crate) mod aftermath;
 pub mod capacity;
 mod case;
 pub mod check;
@@ -16,15 +18,18 @@ pub(crate) mod connection;
 pub mod decisions;
 pub(crate) mod drain_commands;
 pub(crate) mod eviction;
+pub(crate) mod headroom;
 pub(crate) mod move_limits;
 pub mod real;
 #[cfg(feature = "kube-client")]
 pub(crate) mod record;
+pub(crate) mod rollouts;
 pub(crate) mod safe_drain;
 pub mod scale_down;
 mod scaling;
 pub(crate) mod serve;
 pub(crate) mod trial;
+pub(crate) mod weak_spots;
 
 use cell::kube::PreemptionPolicy;
 use cell::{Cell, JobId, TaskId};

@@ -7,6 +7,8 @@ use cell::kube::Objects;
 use cell::{Cell, JobId};
 use traces::{Doctor, FindingKind};
 
+use super::eviction::{Consent, evictions_allowed};
+
 /// More volumes than any node attaches.
 const NO_ATTACH_LIMIT: i64 = 1 << 30;
 
@@ -15,6 +17,15 @@ pub(super) fn for_draining(cell: &Cell) -> Cell {
     let mut cell = super::without_preemption(cell);
     limit_moves(&mut cell);
     cell
+}
+
+/// Lets the search for moves exceed the disruption budgets that only set the pace of the moves.
+pub fn pace_budgets(cell: &mut Cell, consent: &Consent) {
+    let Some(kube) = cell.kube.as_deref_mut() else { return };
+    let allowed = evictions_allowed(kube, consent);
+    for (budget, allowed) in kube.budgets.iter_mut().zip(allowed) {
+        budget.allowed = allowed;
+    }
 }
 
 /// States a cluster's attach limits as extended resources, and the retries of its Jobs as limits on disruption.

@@ -1,9 +1,10 @@
 //! Which nodes of a cluster could be removed, and where their pods would find room.
 //!
 //! Nodes are drained by trial, the least allocated first, as the Cluster Autoscaler does. Nobody is preempted, no
-//! pod moves twice, and all evictions together stay within the disruption budgets, so the plan holds at any pace.
+//! pod moves twice, and a disruption budget sets the pace of the evictions.
 //! The search of `optimizer repack` then looks for a plan that frees more nodes, perhaps by moving pods between nodes that
 //! stay. The policy's filters and the Eviction API's rules check each of its moves again.
+//! Both plans then give back the nodes that the cluster needs for its next rollouts, or as headroom.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +14,12 @@ use optimizer_search::repack::{self, Goal, Limit, Scope, Stage};
 use scheduler::{Accounting, PassOptions, Policy, Session, Slot, Snapshot, Step};
 use serde::Serialize;
 
+use super::aftermath::{Aftermath, Need, Testbed};
 use super::capacity::ruled_out;
 use super::eviction::{Consent, Evictions, goes_with_node, movers, why_node_stays};
-use super::move_limits::for_draining;
+use super::move_limits::{for_draining, pace_budgets};
+use super::trial::lift;
+use super::weak_spots::WeakSpots;
 use crate::internal::interrupt;
 use crate::{PackOptions, workload};
 
@@ -39,6 +43,8 @@ pub struct ScaleDown {
     pub kept: Vec<(String, String)>,
     /// Number of pods that wait, for which no room is kept.
     pub pending_count: usize,
+    /// How the plan leaves the cluster more fragile.
+    pub(crate) after_plan: WeakSpots,
 }
 
 /// The eviction of a pod, and the place of its replacement.
@@ -62,36 +68,80 @@ pub struct Move {
 #[must_use]
 pub fn scale_down(cell: &Cell, policy: &Policy, seed: u64, moves_bare_pods: bool) -> ScaleDown {
     let consent = Consent { force: moves_bare_pods, ..Consent::default() };
-    scale_down_within(cell, policy, seed, consent, Budget::Steps(SEARCH_STEPS))
+    let testbed = Testbed::new(cell, policy, &[], seed);
+    let budget = Budget::Steps(SEARCH_STEPS);
+    scale_down_within(cell, policy, &consent, budget, &mut Aftermath::new(&testbed))
 }
 
 pub(crate) fn scale_down_within(
     cell: &Cell,
     policy: &Policy,
-    seed: u64,
-    consent: Consent,
+    consent: &Consent,
     budget: Budget,
+    aftermath: &mut Aftermath<'_>,
 ) -> ScaleDown {
-    let cell = &for_draining(cell);
-    let snapshot = Snapshot::recorded(cell, &Slot::all(cell), Accounting::Limits);
+    let mut cell = for_draining(cell);
+    pace_budgets(&mut cell, consent);
+    let snapshot = Snapshot::recorded(&cell, &Slot::all(&cell), Accounting::Limits);
+    let seed = aftermath.testbed.seed;
     let options = PackOptions::new(policy.clone(), seed).pass(seed);
     let begin = || Drains::new(snapshot.clone(), &options, consent);
-    let greedy = begin().plan(&[]);
+    let greedy = plan(&begin, &[], aftermath);
     if budget.is_zero() {
         return greedy;
     }
-    let drains = begin();
+
     let stages = repack::plan(
         snapshot.clone(),
         Goal::Machines,
         Limit::Moves(usize::MAX),
-        drains.scope(),
+        begin().scope(),
         &mut interrupt::meter(budget),
     );
     let without_search = Some((greedy.removable.len(), greedy.moves.len()));
-    let searched = stages.ok().map(|stages| ScaleDown { without_search, ..drains.plan(&stages) });
+    let searched =
+        stages.ok().map(|stages| ScaleDown { without_search, ..plan(&begin, &stages, aftermath) });
     searched.filter(|it| it.removable.len() > greedy.removable.len()).unwrap_or(greedy)
 }
+
+/// Carries out the search's stages as far as they hold, drains each other node by trial, and spares the nodes that are needed.
+fn plan<'a>(
+    begin: &dyn Fn() -> Drains<'a>,
+    stages: &[Stage],
+    aftermath: &mut Aftermath<'_>,
+) -> ScaleDown {
+    let mut drains = begin();
+    let order = drains.emptiest_first();
+    drains.follow_all(stages);
+    let mut kept = drains.drain_others(&order, &mut |_, _| None);
+
+    // A check after each drain would take too long, and most plans pass as a whole.
+    let mut spared = BTreeMap::new();
+    while let Some(Need { rows, shortage }) = drains.check(aftermath) {
+        spared.extend(rows.into_iter().map(|row| (row, shortage.reason())));
+        let mut stages = drains.done;
+        stages.retain(|stage| stage.machine.is_some_and(|row| !spared.contains_key(&row)));
+        drains = begin();
+        drains.follow_all(&stages);
+    }
+    let mut after_plan = aftermath.weak_spots.clone();
+    if !spared.is_empty() {
+        // Other nodes may now go in the place of the spared ones.
+        let others = Vec::from_iter(order.into_iter().filter(|row| !spared.contains_key(row)));
+        kept = drains.drain_others(&others, &mut |end, drained| {
+            let need = aftermath.check_plan(end, drained);
+            if need.is_none() {
+                after_plan = aftermath.weak_spots.clone();
+            }
+            need
+        });
+        kept.extend(spared);
+    }
+    ScaleDown { after_plan, ..drains.describe(kept) }
+}
+
+/// Checks the end of a plan, which has drained the nodes in these rows.
+type Check<'f> = dyn FnMut(&Snapshot<'_>, &[usize]) -> Option<Need> + 'f;
 
 pub(crate) struct Drains<'a> {
     session: Session<'a, 'a>,
@@ -101,17 +151,22 @@ pub(crate) struct Drains<'a> {
     evictions: Evictions<'a>,
     /// Rows that pods move to or are nominated for.
     receiving: BTreeSet<usize>,
+    pending_count: usize,
+    /// The drains so far.
+    done: Vec<Stage>,
 }
 
 impl<'a> Drains<'a> {
     pub(crate) fn new(
         snapshot: Snapshot<'a>,
         options: &'a PassOptions<'a>,
-        consent: Consent,
+        consent: &'a Consent,
     ) -> Self {
         let cell = snapshot.cell();
         let kube = cell.kube.as_deref().expect("it is a cluster");
         Self {
+            pending_count: workload::waiting(&snapshot).len(),
+            done: Vec::new(),
             session: Session::new(snapshot, options),
             cell,
             policy: &options.policy,
@@ -125,45 +180,63 @@ impl<'a> Drains<'a> {
         }
     }
 
-    /// Carries out the search's stages as far as they hold, and then drains each other node by trial.
-    fn plan(mut self, stages: &[Stage]) -> ScaleDown {
-        let (snapshot, cell) = (self.session.snapshot(), self.cell);
-        let (policy, pending_count) =
-            (self.policy.name().to_owned(), workload::waiting(snapshot).len());
-        let mut plan = ScaleDown { policy, pending_count, ..ScaleDown::default() };
+    fn emptiest_first(&self) -> Vec<usize> {
+        let snapshot = self.session.snapshot();
         let free =
             |row: usize| snapshot.free_fractions(row).into_iter().flatten().fold(1.0, f64::min);
-        let mut rows: Vec<usize> = (0..cell.machines.len()).collect();
+        let mut rows: Vec<usize> = (0..snapshot.machine_count()).collect();
         rows.sort_by(|&a, &b| free(b).total_cmp(&free(a)));
-        let mut drained: Vec<(usize, Vec<_>)> = Vec::new();
-        for (row, stage) in stages.iter().filter_map(|it| Some((it.machine?, it))) {
-            if self.follow(row, stage) {
-                drained.push((
-                    row,
-                    stage.moves.iter().map(|it| (it.task, it.from, it.to.row)).collect(),
-                ));
-                rows.retain(|&it| it != row);
+        rows
+    }
+
+    fn drained(&self) -> Vec<usize> {
+        self.done.iter().filter_map(|stage| stage.machine).collect()
+    }
+
+    fn check(&self, aftermath: &mut Aftermath<'_>) -> Option<Need> {
+        aftermath.check_plan(self.session.snapshot(), &self.drained())
+    }
+
+    /// Carries out those stages that hold.
+    fn follow_all(&mut self, stages: &[Stage]) {
+        for stage in stages {
+            if stage.machine.is_some_and(|row| self.follow(row, stage)) {
+                self.done.push(stage.clone());
             }
         }
-        let name = |row: usize| cell.machines[row].name.clone();
-        for row in rows {
-            match self.drain(row) {
-                Ok(moves) => drained
-                    .push((row, moves.into_iter().map(|(task, to)| (task, row, to)).collect())),
-                Err(reason) => plan.kept.push((name(row), reason)),
+    }
+
+    /// Drains each of these nodes that is still there and can go. Returns for each other row why it stays.
+    fn drain_others(&mut self, rows: &[usize], check: &mut Check<'_>) -> BTreeMap<usize, String> {
+        let drained = BTreeSet::from_iter(self.drained());
+        let mut kept = BTreeMap::new();
+        for &row in rows.iter().filter(|row| !drained.contains(row)) {
+            match self.drain(row, check) {
+                Ok(moves) => self.done.push(Stage { moves, machine: Some(row), gain: 1.0 }),
+                Err(reason) => _ = kept.insert(row, reason),
             }
         }
-        for (row, moves) in drained {
-            plan.removable.push(name(row));
-            let describe = |(task, from, to)| Move {
-                pod: self.name(task),
-                frees: name(row),
-                from: name(from),
-                to: name(to),
-            };
-            plan.moves.extend(moves.into_iter().map(describe));
-        }
+        kept
+    }
+
+    fn describe(&self, kept: BTreeMap<usize, String>) -> ScaleDown {
+        let name = |row: usize| self.cell.machines[row].name.clone();
+        let mut plan = ScaleDown {
+            policy: self.policy.name().to_owned(),
+            pending_count: self.pending_count,
+            kept: kept.into_iter().map(|(row, reason)| (name(row), reason)).collect(),
+            ..ScaleDown::default()
+        };
         plan.kept.sort();
+        for (row, stage) in self.drained().into_iter().zip(&self.done) {
+            plan.removable.push(name(row));
+            plan.moves.extend(stage.moves.iter().map(|step| Move {
+                pod: self.name(step.task),
+                frees: name(row),
+                from: name(step.from),
+                to: name(step.to.row),
+            }));
+        }
         plan
     }
 
@@ -197,9 +270,6 @@ impl<'a> Drains<'a> {
         let before: BTreeMap<_, _> =
             touched.filter_map(|&it| Some((it, snapshot.placement(it)?))).collect();
         let session = &mut self.session;
-        let lift = |session: &mut Session<'a, 'a>, task| {
-            drop(session.snapshot().placement(task).map(|_| session.remove(task)))
-        };
         session.set_open(row, false, 0);
         before.iter().filter(|it| it.1.row == row).for_each(|it| lift(session, *it.0));
         let is_done = stage.moves.iter().all(|it| {
@@ -235,7 +305,7 @@ impl<'a> Drains<'a> {
     }
 
     /// Empties a node and returns the moves, or changes nothing and says why.
-    fn drain(&mut self, row: usize) -> Result<Vec<(TaskId, usize)>, String> {
+    fn drain(&mut self, row: usize, check: &mut Check<'_>) -> Result<Vec<repack::Move>, String> {
         if let Some(reason) = self.why_node_stays(row) {
             return Err(reason);
         }
@@ -265,7 +335,7 @@ impl<'a> Drains<'a> {
             Some(at) if snapshot.is_closed(at.row) => {
                 Err(format!("{} tolerates the cordon", self.name(task)))
             }
-            Some(at) => Ok((task, at.row)),
+            Some(to) => Ok(repack::Move { task, from: row, to }),
             None => {
                 let reasons = ruled_out(self.policy, snapshot, task)
                     .into_iter()
@@ -277,10 +347,13 @@ impl<'a> Drains<'a> {
                 ))
             }
         };
-        let moves: Result<Vec<_>, String> = movers.iter().map(place).collect();
+        let moves = movers.iter().map(place).collect::<Result<Vec<_>, _>>().and_then(|moves| {
+            let drained = [self.drained(), vec![row]].concat();
+            check(snapshot, &drained).map_or(Ok(moves), |need| Err(need.shortage.reason()))
+        });
         if let Ok(moves) = &moves {
             self.evictions = evictions;
-            self.receiving.extend(moves.iter().map(|it| it.1));
+            self.receiving.extend(moves.iter().map(|step| step.to.row));
         } else {
             for task in movers {
                 match self.session.snapshot().placement(task) {

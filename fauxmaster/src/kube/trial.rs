@@ -11,10 +11,10 @@ use super::{own_scheduler, real};
 /// The trials of one piece of advice place about so many pods, within these bounds on their number. Our own choices.
 const PLACEMENT_COUNT: usize = 30_000;
 const TRIAL_COUNT_MIN: usize = 20;
-const TRIAL_COUNT_MAX: usize = 500;
+pub(super) const TRIAL_COUNT_MAX: usize = 500;
 
 /// The option that chooses the policy of the trials.
-#[derive(clap::Args, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug, Default)]
 pub struct ClusterSchedulerArgs {
     /// The scheduler that the Kubernetes cluster really runs.
     ///

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::ensure;
 use clap::Args;
 use optimizer_search::budget::Budget;
 use scheduler::Policy;
@@ -12,8 +13,10 @@ use traces::{ReadOptions, Trace};
 use super::NAME;
 use crate::cli::{json, say};
 use crate::internal::interrupt;
+use crate::kube::aftermath::{Aftermath, Testbed};
 use crate::kube::capacity::capacity;
 use crate::kube::config::policy_by_name;
+use crate::kube::headroom::{Headroom, NEEDS_ZONES};
 use crate::kube::move_limits::count_csi_nodes_as_read;
 use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::{ScaleDown, scale_down_within};
@@ -62,6 +65,11 @@ pub(super) struct RemovableArgs {
     policy: String,
     #[command(flatten)]
     drain: DrainArgs,
+    /// Leave room for losing a node or a zone after the drain.
+    ///
+    /// By default, the nodes that stay have room for rollouts, but not for failures.
+    #[arg(long, value_enum, value_name = "LOSS", value_delimiter = ',')]
+    headroom: Vec<Headroom>,
     /// How long to search for a plan that frees more nodes.
     ///
     /// Give a time (10s) or a number of steps (20steps). With 0, the policy's plan is used without a search.
@@ -131,10 +139,11 @@ struct Removable<'a> {
     #[serde(flatten)]
     plan: &'a ScaleDown,
     steered_commands: Vec<String>,
+    steered_script: String,
 }
 
 pub(super) fn removable(
-    RemovableArgs { policy, drain, budget, moves, cluster }: &RemovableArgs,
+    RemovableArgs { policy, drain, headroom, budget, moves, cluster }: &RemovableArgs,
 ) -> anyhow::Result<ExitCode> {
     let mut trace = traces::load(
         &format!("manifests:{}", cluster.manifests),
@@ -144,8 +153,11 @@ pub(super) fn removable(
     let (placer, bar) = (cluster.policy(policy, &trace)?, interrupt::spinner("draining")?);
     let scheduler = drain.scheduler.policy(&trace.cell, &placer)?;
     user_files::check_outputs(moves)?;
-    let plan = scale_down_within(&trace.cell, &placer, cluster.seed, drain.consent, *budget);
-    let safe = SafeDrain::of(&trace.cell, &plan.removable, &scheduler, cluster.seed);
+    let testbed = Testbed::new(&trace.cell, &scheduler, headroom, cluster.seed);
+    let mut aftermath = Aftermath::new(&testbed);
+    ensure!(!headroom.contains(&Headroom::Zone) || aftermath.zone_count() > 1, NEEDS_ZONES);
+    let plan = scale_down_within(&trace.cell, &placer, &drain.consent, *budget, &mut aftermath);
+    let safe = SafeDrain::of(aftermath, &plan.removable);
     bar.finish_and_clear();
     if let Some(mut file) = moves.as_deref().map(CsvFile::create).transpose()? {
         file.write(["pod", "from", "to", "frees"])?;
@@ -169,6 +181,7 @@ pub(super) fn removable(
         counted(trace.cell.machines.len(), "node"),
         counted(plan.moves.len(), "move")
     );
+    text += &plan.after_plan.text("end", headroom);
     for node in &plan.removable {
         text += &format!("\nremove {node}");
         text.extend(plan.moves.iter().filter(|it| it.frees == *node).map(|it| {
@@ -182,10 +195,12 @@ pub(super) fn removable(
     say(
         NAME,
         &if cluster.json {
+            let steered = drain_commands::steered(&trace.cell, &plan);
             json(&Removable {
                 safe,
                 plan: &plan,
-                steered_commands: drain_commands::steered(&trace.cell, &plan),
+                steered_commands: steered.commands,
+                steered_script: steered.script,
             })?
         } else {
             text + &of_pending(plan.pending_count)

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 use cell::kube::ZONE;
+pub use fauxmaster::internal::Headroom;
+use fauxmaster::internal::Testbed;
 use fauxmaster::kube::shown_name;
 use scheduler::{Accounting, Draft, Policy, Snapshot};
 use serde::Serialize;
@@ -15,16 +17,6 @@ use super::unsteered::{Found, Search};
 use super::{CheapestReport, Market, TOLERANCE, TypeReport};
 use crate::budget::Budget;
 use crate::interrupt;
-
-/// A failure after which all pods have to find room again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
-pub enum Headroom {
-    /// The loss of any one node.
-    Node,
-    /// The loss of all nodes in any one zone.
-    Zone,
-}
 
 /// How mixes are tried.
 #[derive(Debug)]
@@ -46,6 +38,7 @@ pub struct AdviceOptions {
 pub(crate) struct Advice {
     pub advised: Option<AdvisedMix>,
     pub stranded_pod: Option<String>,
+    pub hanging_rollout: Option<String>,
     pub cluster_scheduler: String,
     pub headroom: Vec<Headroom>,
     pub offers: Vec<OfferReport>,
@@ -100,10 +93,11 @@ impl Market {
     pub fn advise(&self, report: &mut CheapestReport, options: &AdviceOptions) -> bool {
         let Some(cluster) = &self.cluster else { return true };
         let optimum = report.counts.clone();
+        let testbed = Testbed::new(&cluster.dumped, &options.scheduler, &[], options.seed);
         let mut search = Search::new(
             self,
             cluster,
-            Trials::new(self, cluster, options),
+            Trials::new(self, cluster, testbed.rollouts(), options),
             &optimum,
             report.lower_bound,
         );
@@ -161,6 +155,7 @@ impl Market {
                 .stranded
                 .filter(|_| found.is_none())
                 .map(|task| shown_name(&cluster.dumped, task)),
+            hanging_rollout: search.hanging_rollout.filter(|_| found.is_none()),
             advised,
             cluster_scheduler: options.scheduler.name().to_owned(),
             headroom: options.headroom.clone(),

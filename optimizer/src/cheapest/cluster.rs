@@ -1,7 +1,7 @@
 //! A Kubernetes cluster with the nodes that a catalogue offers to it.
 
 use cell::Cell;
-use fauxmaster::internal::limit_moves;
+use fauxmaster::internal::{add_next_revisions, limit_moves};
 use traces::catalogue::Catalogue;
 use traces::internal::Offering;
 
@@ -11,7 +11,7 @@ use super::trials::Counts;
 #[derive(Debug)]
 pub(super) struct Cluster {
     pub offering: Offering,
-    /// The cell for the trials.
+    /// The cell for the trials, which also has the pods of the next rollouts.
     pub cell: Cell,
     /// The cell of the dump.
     pub dumped: Cell,
@@ -27,6 +27,7 @@ impl Cluster {
         let mut offering = Offering::of(&catalogue.types, cell)?;
         offering.drop_dominated(&catalogue.types);
         let (dumped, mut for_trials) = (cell.clone(), cell.clone());
+        add_next_revisions(&mut for_trials);
         offering.furnish_for_trials(&mut for_trials);
         offering.furnish_for_packing(cell, true);
         let types = || catalogue.types.iter();

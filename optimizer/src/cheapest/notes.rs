@@ -96,7 +96,7 @@ fn ignored_by_optimum(market: &Market, cluster: &Cluster) -> Option<String> {
 fn undrainable(cluster: &Cluster) -> Option<String> {
     let present =
         Snapshot::recorded(&cluster.dumped, &Slot::all(&cluster.dumped), Accounting::Limits);
-    let (mut blocked, kept) = (kept_nodes(&present, Consent::default()), cluster.kept());
+    let (mut blocked, kept) = (kept_nodes(&present, &Consent::default()), cluster.kept());
     blocked.retain(|(node, _)| kept.iter().all(|(other, _)| other != node));
     let (node, reason) = blocked.first()?;
     let nodes = counted(blocked.len(), "present node");

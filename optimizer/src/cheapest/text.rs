@@ -83,11 +83,16 @@ fn of_cluster(report: &CheapestReport, advice: &Advice) -> String {
 fn verdict(report: &CheapestReport, advice: &Advice) -> Vec<Fact<'static>> {
     let scheduler = &advice.cluster_scheduler;
     let Some(advised) = &advice.advised else {
-        let reason = match &advice.stranded_pod {
-            Some(pod) => {
+        let reason = match (&advice.hanging_rollout, &advice.stranded_pod) {
+            (Some(deployment), _) => {
+                format!(
+                    "no mix that was tried had room for all rollouts, such as that of {deployment}"
+                )
+            }
+            (None, Some(pod)) => {
                 format!("{scheduler} left pods pending in every mix that was tried, such as {pod}")
             }
-            None => "the trials were interrupted".to_owned(),
+            (None, None) => "the trials were interrupted".to_owned(),
         };
         return vec![("advised", format!("none: {reason}"))];
     };
@@ -99,18 +104,13 @@ fn verdict(report: &CheapestReport, advice: &Advice) -> Vec<Fact<'static>> {
             .ratio_to_optimum
             .map_or(String::new(), |ratio| format!(", {ratio:.2} times the optimum"))
     );
-    let loss = match [Headroom::Node, Headroom::Zone].map(|loss| advice.headroom.contains(&loss)) {
-        [false, false] => None,
-        [true, false] => Some("a node"),
-        [false, true] => Some("a zone"),
-        [true, true] => Some("a node or a zone"),
-    };
+    let loss = Headroom::in_words(&advice.headroom);
     let trials = match advised.trial_count {
         0 => format!(
             "no cheaper mix passed under {scheduler}, so the advice is to keep the present nodes"
         ),
         count => format!(
-            "{scheduler} placed {} in all {count} orders",
+            "{scheduler} placed {} in all {count} orders, with room for rollouts",
             counted(report.task_count, "pod")
         ),
     };

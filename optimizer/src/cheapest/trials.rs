@@ -1,15 +1,18 @@
 //! Whether a cluster's own scheduler fills a mix.
 //!
 //! A trial begins with the kept nodes as they are, and with the daemons on the new nodes. All other pods then arrive in some
-//! order. With headroom, nodes or zones fail one at a time, and their pods have to find new places.
+//! order, and each Deployment rolls out. With headroom, nodes or zones fail one at a time, and their pods have to find new places.
 
+use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::kube::{HOSTNAME, UnsatisfiableAction};
 use cell::{Cell, JobId, MachineId, Task, TaskId};
 use fauxmaster::PackOptions;
-use fauxmaster::internal::{lift, place_all, trial_count};
+use fauxmaster::internal::{
+    Hang, LOSS_COUNT_MAX, Loss, Rollouts, TRIALS_PER_SESSION, lift, place_all, trial_count, zone_of,
+};
 use fauxmaster::workload::{Purpose, generator};
 use rand::seq::SliceRandom;
 use scheduler::internal::{Coupling, PodFilters};
@@ -19,12 +22,6 @@ use super::Market;
 use super::advice::{AdviceOptions, Headroom};
 use super::cluster::Cluster;
 use crate::interrupt;
-
-/// The most nodes whose loss one trial tries. The trials take turns among the nodes of a larger mix.
-const LOSS_COUNT_MAX: usize = 8;
-
-/// After each loss the scheduler reads the history of all earlier trials again, so a session serves only so many trials.
-const TRIALS_PER_SESSION: usize = 16;
 
 /// The number of nodes of each offer.
 pub(super) type Counts = Vec<usize>;
@@ -39,6 +36,8 @@ pub(super) struct Trials<'m> {
     pass: PassOptions<'static>,
     accounting: Accounting,
     headroom: &'m [Headroom],
+    /// A trial changes them while its session borrows the other fields.
+    rollouts: RefCell<Rollouts<'m>>,
     /// The orders of arrival. The one that failed last is tried first.
     pub orders: Vec<Vec<TaskId>>,
 }
@@ -59,12 +58,14 @@ pub(super) struct Failure {
     pub stranded: Vec<TaskId>,
     places: Vec<(TaskId, Placement)>,
     lost_zone: Option<String>,
+    pub rollout: Option<HangingRollout>,
 }
 
-/// Nodes that fail together.
-struct Loss {
-    rows: Vec<usize>,
-    zone: Option<String>,
+/// A rollout that hung.
+pub(super) struct HangingRollout {
+    pub deployment: String,
+    /// The new pod that found no node. Only the cell of the trials has it, so an old pod stands for it in [`Failure::stranded`].
+    new_pod: TaskId,
 }
 
 /// Returns the offer of each node of a mix.
@@ -74,10 +75,6 @@ pub(super) fn nodes_of(counts: &[usize]) -> Vec<usize> {
         .enumerate()
         .flat_map(|(offer, &count)| std::iter::repeat_n(offer, count))
         .collect()
-}
-
-fn zone_of<'c>(snapshot: &Snapshot<'c>, row: usize) -> Option<&'c String> {
-    snapshot.cell().machine(snapshot.slot(row).machine).power.as_ref()
 }
 
 /// Returns the order of arrival in a trial. Pods that are large or have few choices fit worst when they come last.
@@ -109,6 +106,7 @@ impl<'m> Trials<'m> {
     pub(super) fn new(
         market: &'m Market,
         cluster: &'m Cluster,
+        rollouts: Rollouts<'m>,
         options: &'m AdviceOptions,
     ) -> Self {
         let AdviceOptions { seed, accounting, .. } = *options;
@@ -128,6 +126,7 @@ impl<'m> Trials<'m> {
             pass: PackOptions::new(options.scheduler.clone(), seed).pass(seed),
             accounting,
             headroom: &options.headroom,
+            rollouts: RefCell::new(rollouts),
         }
     }
 
@@ -216,28 +215,30 @@ impl<'m> Trials<'m> {
         place_all(session, &mut stranded);
         let places = places_in(session);
         if !stranded.is_empty() {
-            return Err(Failure { stranded, places, lost_zone: None });
+            return Err(Failure { stranded, places, ..Failure::default() });
         }
-        for Loss { rows, zone } in self.losses(session.snapshot(), number) {
-            let lost = Vec::from_iter(places.iter().filter(|(_, place)| rows.contains(&place.row)));
-            rows.iter().for_each(|&row| session.set_open(row, false, 0));
-            lost.iter().for_each(|(task, _)| lift(session, *task));
-            stranded = lost.iter().map(|(task, _)| *task).collect();
-            place_all(session, &mut stranded);
-            if let Some(zone) = zone.as_ref().filter(|_| !stranded.is_empty()) {
+        self.roll_out(session.snapshot())?;
+
+        // One node of each offer always fails, so that no small pool is missed.
+        let filled = session.snapshot();
+        let period = filled.machine_count().div_ceil(LOSS_COUNT_MAX);
+        let is_due =
+            |row: usize| (row + number).is_multiple_of(period) || filled.slot(row).clone == 0;
+        for loss in Loss::all(self.headroom, filled, is_due) {
+            let lost = places.iter().filter(|(_, place)| loss.rows.contains(&place.row));
+            let mut displaced = loss.strike(session, lost.map(|(task, _)| *task).collect());
+            let mut stranded = std::mem::take(&mut displaced.stranded);
+            if let Some(zone) = loss.zone.as_ref().filter(|_| !stranded.is_empty()) {
                 let mut end = Draft::of(session.snapshot().clone());
                 success
                     .exposed
                     .extend(stranded.extract_if(.., |task| self.needs_zone(&mut end, *task, zone)));
             }
             if !stranded.is_empty() {
-                return Err(Failure { stranded, places: places_in(session), lost_zone: zone });
+                let places = places_in(session);
+                return Err(Failure { stranded, places, lost_zone: loss.zone, rollout: None });
             }
-            rows.iter().for_each(|&row| session.set_open(row, true, 0));
-            for &(task, place) in lost {
-                lift(session, task);
-                session.put(task, place.row, Some(place.gpu_devices), 0);
-            }
+            loss.undo(session, &displaced);
         }
         order.iter().for_each(|&task| lift(session, task));
         if number == 0 {
@@ -246,23 +247,23 @@ impl<'m> Trials<'m> {
         Ok(())
     }
 
-    fn losses(&self, filled: &Snapshot<'_>, number: usize) -> Vec<Loss> {
-        let rows = || 0..filled.machine_count();
-        let mut losses = Vec::new();
-        if self.headroom.contains(&Headroom::Node) {
-            // One node of each offer always fails, so that no small pool is missed.
-            let period = filled.machine_count().div_ceil(LOSS_COUNT_MAX);
-            let is_due =
-                |row: &usize| (row + number).is_multiple_of(period) || filled.slot(*row).clone == 0;
-            losses.extend(rows().filter(is_due).map(|row| Loss { rows: vec![row], zone: None }));
-        }
-        if self.headroom.contains(&Headroom::Zone) {
-            for zone in BTreeSet::from_iter(rows().filter_map(|row| zone_of(filled, row))) {
-                let rows = rows().filter(|&row| zone_of(filled, row) == Some(zone)).collect();
-                losses.push(Loss { rows, zone: Some(zone.clone()) });
-            }
-        }
-        losses
+    /// Fails if a Deployment that can roll out on the present nodes cannot do so on a filled mix.
+    fn roll_out(&self, filled: &Snapshot<'_>) -> Result<(), Failure> {
+        let mut draft = Draft::of(filled.clone());
+        let mut rollouts = self.rollouts.borrow_mut();
+        let Some(Hang { rollout, pod }) = rollouts.first_hang(&mut draft) else { return Ok(()) };
+
+        let end = draft.snapshot();
+        let kept = &self.cluster.offering.kept;
+        let stays = |task: &TaskId| kept.pods.contains_key(task) && !kept.mobile.contains(task);
+        let tasks = self.cell.tasks().map(|(task, ..)| task);
+        let movable = tasks.filter(|task| task.job < self.daemon_job(0) && !stays(task));
+        Err(Failure {
+            stranded: vec![rollout.old_pods[0]],
+            places: movable.filter_map(|task| Some((task, end.placement(task)?))).collect(),
+            lost_zone: None,
+            rollout: Some(HangingRollout { deployment: rollout.name.clone(), new_pod: pod }),
+        })
     }
 
     /// Whether a pod's volumes or rules keep it pending after the loss of a zone, and not a lack of nodes in the other zones.
@@ -304,7 +305,8 @@ impl<'m> Trials<'m> {
             .for_each(|&(task, place)| session.put(task, place.row, Some(place.gpu_devices), 0));
 
         let mut by_class = BTreeMap::new();
-        let remedies = failure.stranded.iter().map(|&task| {
+        let remedies = failure.stranded.iter().map(|&stranded| {
+            let task = failure.rollout.as_ref().map_or(stranded, |rollout| rollout.new_pod);
             let gpu_devices =
                 (0..self.cell.task(task).limit.gpu.count).map(|device| 1 << device).sum();
             let helps = |&offer: &usize| {
@@ -313,7 +315,7 @@ impl<'m> Trials<'m> {
                     && session.admits(task, Placement { row: first_spare_row + offer, gpu_devices })
             };
             by_class
-                .entry(PodFilters(&self.offers, task).class())
+                .entry(PodFilters(&self.offers, stranded).class())
                 .or_insert_with(|| Vec::from_iter((0..counts.len()).filter(helps)))
                 .clone()
         });

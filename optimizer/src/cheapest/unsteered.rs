@@ -40,6 +40,8 @@ pub(super) struct Search<'m> {
     tried: BTreeSet<Counts>,
     /// A pod that stayed pending in the last mix that was given up.
     pub stranded: Option<TaskId>,
+    /// That pod's Deployment, if all pods ran until its next rollout.
+    pub hanging_rollout: Option<String>,
 }
 
 impl<'m> Search<'m> {
@@ -80,6 +82,7 @@ impl<'m> Search<'m> {
             useful,
             tried: BTreeSet::new(),
             stranded: None,
+            hanging_rollout: None,
         }
     }
 
@@ -147,6 +150,8 @@ impl<'m> Search<'m> {
             };
             let first = *failure.stranded.first()?;
             self.stranded = Some(first);
+            self.hanging_rollout =
+                failure.rollout.as_ref().map(|rollout| rollout.deployment.clone());
             let mut remedies = self.trials.remedies(&counts, &failure);
             if remedies.iter().all(Vec::is_empty) {
                 blind_round_count += 1;

@@ -6,7 +6,7 @@ use std::slice::from_ref;
 use anyhow::ensure;
 use cell::Cell;
 use fauxmaster::CompactOptions;
-use fauxmaster::internal::{ClusterSchedulerArgs, count_csi_nodes_as_read};
+use fauxmaster::internal::{ClusterSchedulerArgs, NEEDS_ZONES, count_csi_nodes_as_read};
 use optimizer::budget::Budget;
 use optimizer::cheapest::Market;
 use optimizer::cheapest::advice::{AdviceOptions, Headroom};
@@ -87,10 +87,7 @@ pub(crate) fn run_cheapest(
         note(NAME, &warning.to_string());
     }
     let market = Market::new(trace, &catalogue, &options)?;
-    ensure!(
-        !advice.headroom.contains(&Headroom::Zone) || market.has_several_zones(),
-        "--headroom zone needs workers in several zones, each with the label topology.kubernetes.io/zone"
-    );
+    ensure!(!advice.headroom.contains(&Headroom::Zone) || market.has_several_zones(), NEEDS_ZONES);
     let mut has_mix = true;
     let search = || {
         watched("mixing", args.threads, |_| {

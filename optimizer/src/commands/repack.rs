@@ -146,16 +146,19 @@ pub(crate) fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
         fauxmaster::notes::tell(NAME, &trace, &[], fauxmaster::Start::Empty);
     }
     let scheduler = args.drain.scheduler.policy(&trace.cell, &options.pack.policy)?;
-    let consent = args.drain.consent;
+    let consent = &args.drain.consent;
     let search = || watched("repacking", None, |_| repack::repack_with(&trace, &options, consent));
     check_writable(args.moves.as_deref())?;
     let outputs: Vec<&PathBuf> = args.moves.iter().chain(&args.plan).collect();
-    let report = args.placements.around(&trace, &outputs, search, |it| from_ref(&it.placements))?;
+    let repacking = args
+        .placements
+        .around(&trace, &outputs, search, |found| from_ref(&found.report.placements))?;
+    let report = &repacking.report;
     let advice = trace
         .cell
         .kube
         .as_ref()
-        .map(|_| ClusterAdvice::of(&trace, &options, &scheduler, consent, &report))
+        .map(|_| ClusterAdvice::of(&trace, &options, &scheduler, consent, &repacking))
         .transpose()?;
     if let Some(path) = &args.moves {
         write_moves_of_pods(
@@ -171,7 +174,7 @@ pub(crate) fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
     }
     let done = match &advice {
         Some(advice) => answer(args.json, advice, &report.failures, ClusterAdvice::text)?,
-        None => answer(args.json, &report, &report.failures, table::of_repack)?,
+        None => answer(args.json, report, &report.failures, table::of_repack)?,
     };
     let Some(reason) = report.reason.as_ref().filter(|_| !is_interrupted()) else {
         return Ok(done);

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use cell::Cell;
-use fauxmaster::internal::{Consent, SafeDrain, kept_nodes, movers};
+use fauxmaster::internal::{Aftermath, Consent, SafeDrain, Testbed, kept_nodes, movers};
 use fauxmaster::kube::pod_name;
 use scheduler::{Policy, Snapshot};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use traces::Trace;
 
-use super::{Goal, RepackOptions, Start, start};
+use super::{Goal, RepackOptions, Repacking, Start, start};
 use crate::report::{MoveReport, RepackReport};
 
 /// A report with these additions. This is unstable.
@@ -61,17 +61,19 @@ impl<'a> ClusterAdvice<'a> {
         trace: &Trace,
         options: &RepackOptions,
         scheduler: &Policy,
-        consent: Consent,
-        report: &'a RepackReport,
+        consent: &Consent,
+        Repacking { report, spared }: &'a Repacking,
     ) -> anyhow::Result<Self> {
         let (cell, start) = (&trace.cell, start(trace, options)?);
 
-        let kept = kept_nodes(&start, consent);
+        let mut kept = kept_nodes(&start, consent);
+        kept.extend(spared.clone());
         let drain =
             (options.goal == Goal::Machines && options.start == Start::Recorded).then(|| {
                 let mut nodes = emptied(&start, &report.moves, &options.only);
                 nodes.retain(|node| kept.iter().all(|(name, _)| name != node));
-                SafeDrain::of(cell, &nodes, scheduler, options.pack.seed)
+                let testbed = Testbed::new(cell, scheduler, &[], options.pack.seed);
+                SafeDrain::of(Aftermath::new(&testbed), &nodes)
             });
         Ok(Self { report, pods: pods_of(cell, &report.moves), drain, kept })
     }

@@ -11,11 +11,13 @@
 //! but they only take what fits.
 //!
 //! In a Kubernetes cluster moves also obey its filters, and the rules of `fauxmaster removable` about evictions.
+//! A plan that frees nodes also leaves room for the next rollouts.
 
 mod bound;
 #[doc(hidden)]
 pub mod cluster;
 mod milp;
+mod spare;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,16 +25,17 @@ use std::time::Instant;
 
 use anyhow::ensure;
 use cell::{JobKind, TaskId};
-use fauxmaster::internal::{Consent, drain_scope, limit_moves};
+use fauxmaster::internal::{Consent, drain_scope, limit_moves, pace_budgets};
 use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{PackOptions, pack, stranding};
 use optimizer_search::repack::board::Board;
 pub use optimizer_search::repack::{Goal, Limit};
-use optimizer_search::repack::{Scope, blocked, empty, reason, relieve, strand};
+use optimizer_search::repack::{Scope, empty, reason, relieve, strand};
 use rand::seq::SliceRandom;
 use scheduler::{Draft, Slot, Snapshot};
 use traces::Trace;
 
+use self::spare::Sparing;
 use crate::budget::Budget;
 use crate::interrupt;
 use crate::placements::Placements;
@@ -109,7 +112,17 @@ pub fn start<'t>(trace: &'t Trace, options: &RepackOptions) -> anyhow::Result<Sn
 /// If the plan is wrong, which would be a bug: each plan is replayed on the state that it starts
 /// from.
 pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackReport> {
-    repack_with(trace, options, Consent::default())
+    Ok(repack_with(trace, options, &Consent::default())?.report)
+}
+
+/// A report, and what it does not say about a cluster. This is unstable.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Repacking {
+    /// The report.
+    pub report: RepackReport,
+    /// The nodes that could be emptied but are needed afterwards, each with the reason.
+    pub spared: BTreeMap<String, String>,
 }
 
 /// Does the same, and may move the pods that the user consents to. This is unstable.
@@ -120,10 +133,14 @@ pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackRe
 pub fn repack_with(
     trace: &Trace,
     options: &RepackOptions,
-    consent: Consent,
-) -> anyhow::Result<RepackReport> {
+    consent: &Consent,
+) -> anyhow::Result<Repacking> {
     let mut cluster = trace.cell.kube.is_some().then(|| trace.clone());
-    cluster.iter_mut().for_each(|cluster| limit_moves(&mut cluster.cell));
+    let testbed = spare::testbed(&trace.cell, options)?;
+    if let Some(cluster) = &mut cluster {
+        limit_moves(&mut cluster.cell);
+        pace_budgets(&mut cluster.cell, consent);
+    }
     let trace = cluster.as_ref().unwrap_or(trace);
     let began = Instant::now();
     let mut scope = Scope::asked(&trace.cell, options.goal, &options.only, options.max_load)
@@ -140,8 +157,9 @@ pub fn repack_with(
     let mut report = describe(&start, options);
     let mut board = Board::new(start.clone(), options.goal, options.limit, scope.clone());
     report.before.machines_empty = empty_count(&board);
+    let mut sparing = Sparing::new(testbed.as_ref(), &scope);
     let gains = match options.goal {
-        Goal::Machines => free_machines(&mut board, options, &mut report),
+        Goal::Machines => free_machines(&mut board, options, &mut sparing, &mut report),
         Goal::Overload => relieve_machines(&mut board, options, &mut report),
         Goal::Stranded => {
             let most = machines(strand::most_to_gain(&board));
@@ -177,7 +195,7 @@ pub fn repack_with(
     report.move_count = report.moves.len();
     report.cost = thousandths(board.cost());
     report.gain_per_move = report.gain / count(report.move_count.max(1));
-    let groups = blocked::blocked(&mut board, options.goal);
+    let groups = sparing.blocked(&mut board, options.goal);
     let left: Vec<String> = scope
         .only
         .iter()
@@ -199,38 +217,41 @@ pub fn repack_with(
         report.blocked = groups;
     }
     report.seconds = began.elapsed().as_secs_f64();
-    Ok(report)
+    let spared = sparing.spared.into_iter().map(|(row, reason)| (name(&start, row), reason));
+    Ok(Repacking { report, spared: spared.collect() })
 }
 
 /// Plans the moves that free machines; returns the gain of each move.
 fn free_machines(
     board: &mut Board<'_>,
     options: &RepackOptions,
+    sparing: &mut Sparing<'_>,
     report: &mut RepackReport,
 ) -> Vec<f64> {
     let candidates = empty::candidates(board);
     let bounds = bound::bounds(board, &candidates);
     let greedy = empty::greedy(board, &candidates);
-    let greedy_count = greedy.len();
     let mut meter = interrupt::meter(options.budget);
     let mut random = generator(options.pack.seed, Purpose::Search, 0);
     let most = bounds.least();
     let solve: empty::Solve<_> =
         |board, of, random| milp::solve(board, of, random).map_err(|error| error.to_string());
-    let found = empty::improve(board, greedy, &candidates, most, solve, &mut meter, &mut random);
-    assert!(found.groups.len() >= greedy_count, "a plan worse than greedy's was kept");
+    let found =
+        empty::improve(board, greedy.clone(), &candidates, most, solve, &mut meter, &mut random);
+    assert!(found.groups.len() >= greedy.len(), "a plan worse than greedy's was kept");
     assert!(found.groups.len() <= most, "more machines are free than a bound allows");
     report.steps = meter.steps();
     report.failures = bounds.failures.clone();
     report.failures.extend(found.failures);
-    report.greedy_gain = count(greedy_count);
-    report.gain = count(found.groups.len());
+    let chosen = sparing.choose(board, greedy, found.groups);
+    report.greedy_gain = count(chosen.greedy_count);
+    report.gain = count(chosen.groups.len());
     report.upper_bounds.insert("moves", count(bounds.by_moves));
     let others = [("volume", bounds.by_volume), ("prices", bounds.by_prices)];
     for (name, bound) in others {
         report.upper_bounds.extend(bound.map(|bound| (name, count(bound))));
     }
-    gains(&found.groups)
+    gains(&chosen.groups)
 }
 
 /// Plans the moves that relieve overloaded machines; returns the gain of each move.

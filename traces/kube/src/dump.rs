@@ -11,6 +11,7 @@ use super::budget::Budget;
 use super::eviction::{Marks, Tolerance};
 use super::kind::Kind;
 use super::pod::Template;
+use super::rollout::NextRevision;
 use super::unmodelled::Unmodelled;
 
 /// End of the name of a pod that is added to a dump.
@@ -126,6 +127,8 @@ pub(super) struct Controller {
     pub(super) spec_path: String,
     /// The controller's selector, which default spreading uses.
     pub(super) selector: Option<Selector>,
+    /// Its next rolling update, if it is a Deployment.
+    pub(super) next_revision: Option<Box<NextRevision>>,
 }
 
 /// A priority class.
@@ -319,6 +322,7 @@ impl Dump {
             template,
             spec_path: "spec".to_owned(),
             selector: None,
+            next_revision: None,
         };
         for mut controller in probe.pods.into_iter().map(of_pod).chain(probe.controllers) {
             // No object has such a name, so it owns none of this dump's pods.

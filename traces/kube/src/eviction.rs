@@ -37,7 +37,7 @@ pub(super) struct Marks {
     pub(super) protects_node: bool,
     /// Whether its owner vouches for the eviction.
     pub(super) is_safe_to_evict: bool,
-    pub(super) local_data: Option<String>,
+    pub(super) local_volumes: Vec<String>,
     pub(super) has_empty_dir: bool,
 }
 
@@ -63,11 +63,12 @@ impl Marks {
             protects_node: of_karpenter.is_some(),
             protection: of_karpenter.or_else(|| protection(annotations, &[SAFE_TO_EVICT], "true")),
             is_safe_to_evict,
-            local_data: volumes()
+            local_volumes: volumes()
                 .filter(is_local)
                 .map(|volume| &volume.name)
-                .find(|name| !may_be_lost(name))
-                .cloned(),
+                .filter(|name| !may_be_lost(name))
+                .cloned()
+                .collect(),
             has_empty_dir: volumes().any(|volume| volume.empty_dir.is_some()),
         }
     }

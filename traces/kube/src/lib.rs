@@ -34,6 +34,7 @@ mod pod;
 mod quantity;
 pub mod recording;
 mod resize;
+mod rollout;
 mod selector;
 mod spelling;
 mod take;

@@ -22,7 +22,7 @@ use super::kind::Kind;
 /// makes the Deployment, and some to spare.
 const OWNERS_MAX: usize = 6;
 /// Label that tells a Deployment's revisions apart.
-const TEMPLATE_HASH: &str = "pod-template-hash";
+pub(super) const TEMPLATE_HASH: &str = "pod-template-hash";
 
 /// The objects of a dump that count for others.
 #[derive(Debug)]

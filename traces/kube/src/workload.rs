@@ -11,6 +11,7 @@ use super::eviction::Tolerance;
 use super::fault::Fault;
 use super::objects::Reading;
 use super::pod::{Template, template};
+use super::rollout::NextRevision;
 use super::selector::{equal_to, spec_selector};
 
 /// Maximum number of tasks for which one object may stand, as in `cell::spec`.
@@ -35,10 +36,10 @@ pub(super) fn replication_controller(reading: &Reading<'_>) -> Result<Controller
 pub(super) fn deployment(reading: &Reading<'_>) -> Result<Controller, Fault> {
     let of: apps::Deployment = reading.decode()?;
     let spec = of.spec.ok_or_else(no_spec)?;
-    Ok(Controller {
-        selector: Some(selector(reading, &spec.selector, &spec.template)?),
-        ..replicated(reading, &of.metadata, spec.replicas, &spec.template)?
-    })
+    let selector = Some(selector(reading, &spec.selector, &spec.template)?);
+    let deployment = replicated(reading, &of.metadata, spec.replicas, &spec.template)?;
+    let next_revision = NextRevision::of(reading, &spec, count("replicas", spec.replicas)?);
+    Ok(Controller { selector, next_revision: next_revision.map(Box::new), ..deployment })
 }
 
 /// Reads a ReplicaSet.
@@ -141,6 +142,7 @@ fn of_one_pod(
         template: template.map_err(|fault| fault.within(&spec_path))?,
         spec_path,
         selector: None,
+        next_revision: None,
     })
 }
 

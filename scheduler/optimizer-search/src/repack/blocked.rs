@@ -24,7 +24,7 @@ const LACK: [&str; RESOURCE_COUNT] = [
 /// Counts what a plan has not reached, by the constraint in its way: machines, or for stranded resources tasks.
 pub fn blocked(board: &mut Board<'_>, goal: Goal) -> BTreeMap<&'static str, usize> {
     match goal {
-        Goal::Machines => blocked_machines(board),
+        Goal::Machines => blocked_machines(board, &BTreeMap::new()),
         Goal::Stranded => blocked_tasks(board),
         Goal::Overload => still_overloaded(board),
     }
@@ -55,12 +55,16 @@ fn still_overloaded(board: &Board<'_>) -> BTreeMap<&'static str, usize> {
 /// Counts the machines still in use after the plan by the constraint that keeps each from being
 /// emptied. A machine counts for the first that applies: allocs and tied tasks; tasks that the plan
 /// moved there; disruption limits; the constraint that keeps its largest stuck task off all other
-/// machines; the limit on moves or their cost.
-fn blocked_machines(board: &mut Board<'_>) -> BTreeMap<&'static str, usize> {
+/// machines; the limit on moves or their cost. The caller may know the constraints of some rows.
+pub fn blocked_machines(
+    board: &mut Board<'_>,
+    known: &BTreeMap<usize, &'static str>,
+) -> BTreeMap<&'static str, usize> {
     let mut counts = BTreeMap::new();
     for row in 0..board.row_count() {
         if board.is_to_empty(row) {
-            *counts.entry(reason(board, row)).or_default() += 1;
+            let group = known.get(&row).copied().unwrap_or_else(|| reason(board, row));
+            *counts.entry(group).or_default() += 1;
         }
     }
     counts

@@ -335,8 +335,8 @@ fn take_back(groups: &[Group], most: usize, random: &mut impl Rng) -> Vec<usize>
     back
 }
 
-/// Repeats a plan without some of its groups. Groups that relied on these are dropped as well.
-fn replay(board: &mut Board<'_>, groups: &[Group], back: &[usize]) -> Vec<Group> {
+/// Repeats a plan without the groups at the ascending positions `back`. Groups that relied on these are dropped as well.
+pub fn replay(board: &mut Board<'_>, groups: &[Group], back: &[usize]) -> Vec<Group> {
     board.undo_to(0);
     let mut kept = Vec::with_capacity(groups.len());
     for (position, group) in groups.iter().enumerate() {

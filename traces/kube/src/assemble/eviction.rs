@@ -83,7 +83,7 @@ impl Assembly<'_, '_> {
         });
         Eviction {
             obstacle,
-            local_data: live.marks.local_data.as_deref().map(quoted),
+            local_volumes: live.marks.local_volumes.clone(),
             has_empty_dir: live.marks.has_empty_dir,
             claims_device: live.template.claim_count > 0,
             unmodelled,

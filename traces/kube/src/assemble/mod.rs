@@ -20,6 +20,7 @@
 mod budgets;
 mod eviction;
 mod live;
+mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -248,7 +249,10 @@ impl<'d> Assembly<'d, '_> {
                 return self.on_each_node(controller, &pod, pods);
             }
         };
-        self.push(origin, name, grouped_by_request(pod, template, tasks), false)
+        let first_job = self.cell.jobs.len();
+        self.push(origin, name, grouped_by_request(pod, template, tasks), false)?;
+        self.list_service(controller, first_job);
+        Ok(())
     }
 
     /// Adds a job for a pod that belongs to no controller.

@@ -1,0 +1,92 @@
+//! Takes those nodes of a Kubernetes cluster out of a plan that the next rollouts of its Deployments need.
+
+use std::collections::BTreeMap;
+
+use cell::Cell;
+use fauxmaster::internal::{Aftermath, ClusterSchedulerArgs, Need, Testbed};
+use optimizer_search::repack::board::Board;
+use optimizer_search::repack::empty::{Group, replay};
+use optimizer_search::repack::{Goal, Scope, blocked};
+
+use super::{RepackOptions, Start};
+
+/// Returns the testbed for plans that can be carried out as a drain, and `None` for all others.
+pub(super) fn testbed(cell: &Cell, options: &RepackOptions) -> anyhow::Result<Option<Testbed>> {
+    if cell.kube.is_none() || options.goal != Goal::Machines || options.start != Start::Recorded {
+        return Ok(None);
+    }
+    let scheduler = ClusterSchedulerArgs::default().policy(cell, &options.pack.policy)?;
+    Ok(Some(Testbed::new(cell, &scheduler, &[], options.pack.seed)))
+}
+
+pub(super) struct Sparing<'t> {
+    aftermath: Option<Aftermath<'t>>,
+    /// The rows that the user asked to empty.
+    asked: Vec<usize>,
+    /// The rows that the chosen plan does not empty after all, each with the reason.
+    pub spared: BTreeMap<usize, String>,
+}
+
+pub(super) struct Chosen {
+    pub groups: Vec<Group>,
+    /// The number of machines that greedy's plan frees.
+    pub greedy_count: usize,
+}
+
+impl<'t> Sparing<'t> {
+    pub(super) fn new(testbed: Option<&'t Testbed>, scope: &Scope) -> Self {
+        let asked = scope.only.iter().copied().collect();
+        Self { aftermath: testbed.map(Aftermath::new), asked, spared: BTreeMap::new() }
+    }
+
+    /// Spares the needed nodes in both plans, and leaves the board with the better one. The board begins with `searched`.
+    pub(super) fn choose(
+        &mut self,
+        board: &mut Board<'_>,
+        greedy: Vec<Group>,
+        searched: Vec<Group>,
+    ) -> Chosen {
+        if self.aftermath.is_none() {
+            return Chosen { groups: searched, greedy_count: greedy.len() };
+        }
+        let greedy = self.spare(board, &greedy);
+        let spared_by_greedy = std::mem::take(&mut self.spared);
+        let mut groups = self.spare(board, &searched);
+        if groups.len() < greedy.len() {
+            groups = replay(board, &greedy, &[]);
+            self.spared = spared_by_greedy;
+        }
+        Chosen { groups, greedy_count: greedy.len() }
+    }
+
+    fn spare(&mut self, board: &mut Board<'_>, plan: &[Group]) -> Vec<Group> {
+        let mut groups = replay(board, plan, &[]);
+        while let Some(aftermath) = &mut self.aftermath {
+            let mut drained = Vec::from_iter(groups.iter().map(|group| group.row));
+            let is_free = |row: &usize| !board.is_in_use(*row) && !self.spared.contains_key(row);
+            let others = self.asked.iter().filter(|row| is_free(row) && !drained.contains(row));
+            drained.splice(..0, Vec::from_iter(others.copied()));
+            let Some(Need { rows, shortage }) = aftermath.check_plan(board.snapshot(), &drained)
+            else {
+                break;
+            };
+            let back = (0..groups.len()).filter(|&position| rows.contains(&groups[position].row));
+            groups = replay(board, &groups, &Vec::from_iter(back));
+            self.spared.extend(rows.into_iter().map(|row| (row, shortage.reason())));
+        }
+        groups
+    }
+
+    /// Counts what the plan has not reached, by the constraint in its way.
+    pub(super) fn blocked(
+        &self,
+        board: &mut Board<'_>,
+        goal: Goal,
+    ) -> BTreeMap<&'static str, usize> {
+        if self.spared.is_empty() {
+            return blocked::blocked(board, goal);
+        }
+        let known = self.spared.keys().map(|&row| (row, "room for the next rollout"));
+        blocked::blocked_machines(board, &known.collect())
+    }
+}

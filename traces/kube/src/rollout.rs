@@ -1,0 +1,94 @@
+//! Reads how a Deployment rolls out its next revision.
+//!
+//! Source: `ResolveFenceposts` in `pkg/controller/deployment/util`, and the defaults of `apps/v1`.
+
+use cell::internal::{PodCount, RolloutPace};
+use k8s_openapi::api::apps::v1 as apps;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+
+use super::objects::Reading;
+use super::owners::TEMPLATE_HASH;
+use super::pod::{Template, template};
+
+/// The default of both `maxSurge` and `maxUnavailable`.
+const DEFAULT_BOUND: PodCount = PodCount::Percent(25);
+
+/// A value of the label [`TEMPLATE_HASH`] that no present pod has.
+const NEXT_HASH: &str = "next-revision";
+
+/// A Deployment's next rolling update.
+#[derive(Debug)]
+pub(super) struct NextRevision {
+    pub(super) pace: RolloutPace,
+    /// The template with the label of a new revision, which matters to rules with `matchLabelKeys`.
+    pub(super) template: Template,
+}
+
+impl NextRevision {
+    /// Returns `None` if the Deployment has no replicas, or stops all its pods before it starts new ones.
+    pub(super) fn of(
+        reading: &Reading<'_>,
+        spec: &apps::DeploymentSpec,
+        replicas: u32,
+    ) -> Option<Self> {
+        let strategy = spec.strategy.as_ref();
+        let is_recreated =
+            strategy.is_some_and(|strategy| strategy.type_.as_deref() == Some("Recreate"));
+        if replicas == 0 || is_recreated {
+            return None;
+        }
+
+        let mut metadata = spec.template.metadata.clone().unwrap_or_default();
+        let labels = metadata.labels.get_or_insert_default();
+        labels.insert(TEMPLATE_HASH.to_owned(), NEXT_HASH.to_owned());
+        let (pod, namespace) = (spec.template.spec.as_ref()?, &reading.identity.namespace);
+        let template = template(pod, Some(&metadata), namespace, &reading.values).ok()?;
+        let bounds = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
+        Some(Self { pace: pace(bounds, replicas), template })
+    }
+}
+
+fn pace(bounds: Option<&apps::RollingUpdateDeployment>, replicas: u32) -> RolloutPace {
+    let hundredths = |bound: Option<&IntOrString>| match count(bound) {
+        PodCount::Number(number) => 100 * u64::from(number),
+        PodCount::Percent(percent) => u64::from(percent) * u64::from(replicas),
+    };
+    let at_most_all = |count: u64| u32::try_from(count).unwrap_or(u32::MAX).min(replicas);
+
+    let surge = hundredths(bounds.and_then(|bounds| bounds.max_surge.as_ref()));
+    let unavailable = hundredths(bounds.and_then(|bounds| bounds.max_unavailable.as_ref()));
+    let max_surge = at_most_all(surge.div_ceil(100));
+    // If both bounds come to 0, the controller lets one pod be missing.
+    let max_unavailable = at_most_all(unavailable / 100).max(u32::from(max_surge == 0));
+    RolloutPace { replicas, max_surge, max_unavailable }
+}
+
+/// Reads a bound. An invalid bound counts as absent: no API server accepts it, and most commands do not need the strategy.
+fn count(bound: Option<&IntOrString>) -> PodCount {
+    let stated = bound.and_then(|bound| match bound {
+        IntOrString::Int(number) => u32::try_from(*number).ok().map(PodCount::Number),
+        IntOrString::String(text) => text.strip_suffix('%')?.parse().ok().map(PodCount::Percent),
+    });
+    stated.unwrap_or(DEFAULT_BOUND)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn the_surge_is_rounded_up_and_the_missing_pods_down() {
+        for (bounds, replicas, expected) in [
+            (json!({}), 3, [1, 0]),
+            (json!({}), 4, [1, 1]),
+            (json!({}), 10, [3, 2]),
+            (json!({"maxSurge": 0}), 3, [0, 1]),
+            (json!({"maxSurge": "200%", "maxUnavailable": 0}), 5, [5, 0]),
+        ] {
+            let found = pace(Some(&from_value(bounds.clone()).unwrap()), replicas);
+            assert_eq!([found.max_surge, found.max_unavailable], expected, "{bounds}");
+        }
+    }
+}
