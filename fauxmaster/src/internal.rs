@@ -14,6 +14,7 @@ pub use crate::focus::{AGAINST_RECORD, ASKED_FOR, Focus, Measure};
 pub use crate::kube::aftermath::{Aftermath, Need, Shortage, Testbed};
 use crate::kube::config::policy_by_name;
 pub use crate::kube::eviction::{Consent, kept_nodes, movers};
+pub use crate::kube::final_drain::{FinalDrain, LastState};
 pub use crate::kube::headroom::{
     Displaced, Headroom, LOSS_COUNT_MAX, Loss, NEEDS_ZONES, TRIALS_PER_SESSION, zone_of,
 };

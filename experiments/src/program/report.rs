@@ -309,8 +309,10 @@ pub(crate) fn run_replays(
         (Some(out), *threads, engine),
         Bar::new("workloads"),
         run,
-        |Finished { run, warnings, explorer }| {
-            let results = ReplayResults::of(&run, &work.recording).with_warnings(warnings);
+        |Finished { run, warnings, drains, explorer }| {
+            let results = ReplayResults::of(&run, &work.recording)
+                .with_warnings(warnings)
+                .with_drains(drains);
             let ReplayTrace { source, sha256, doctor, .. } = &results.trace;
             let seconds = writer.write(Report {
                 experiment: Experiment::Replay,

@@ -1,9 +1,9 @@
 //! Which policy needs the fewest nodes for a recorded Kubernetes cluster.
 
-use fauxmaster::internal::Measure;
+use fauxmaster::internal::{FinalDrain, Measure};
 use fauxmaster::metrics::amount;
-use replay::Report;
 use replay::metrics::Unit;
+use replay::{Report, Start};
 
 use super::results::LoadResults;
 use super::verdict::NEEDS_RESAMPLES;
@@ -13,6 +13,9 @@ const WAITING_EXCESS_MAX: f64 = 0.02;
 
 /// Policies within this share of the best are named with it.
 const TIED: f64 = 0.02;
+
+const LIMIT_THAT_NEEDS_MOVES: &str = "With --start empty, these numbers are a limit that needs moves: \
+    switching the scheduler leaves the running pods where they are.";
 
 fn value(report: &Report, key: &str) -> f64 {
     report.metrics.value(key).unwrap_or(0.0)
@@ -54,6 +57,10 @@ pub(super) fn headline(load: &LoadResults, recorded: Option<&Report>) -> String 
         load.rows.iter().filter(needs_fewer).partition(runs_pods);
 
     let mut sentences = Vec::new();
+    let starts_empty = first.start == Start::Empty.name();
+    if starts_empty {
+        sentences.push(LIMIT_THAT_NEEDS_MOVES.to_owned());
+    }
     let best = better.iter().copied().min_by(|a, b| value(a, key).total_cmp(&value(b, key)));
     if let Some(best) = best {
         sentences.push(format!(
@@ -93,9 +100,24 @@ pub(super) fn headline(load: &LoadResults, recorded: Option<&Report>) -> String 
         }
     }
     if !rents(first) {
-        sentences.push(
-            "These are the nodes in use; --autoscaler shows how many could be returned.".to_owned(),
-        );
+        let when = if starts_empty { "" } else { " if you only switch the scheduler" };
+        sentences.push(format!(
+            "These are the nodes in use{when}; --autoscaler shows how many could be returned."
+        ));
     }
+    sentences.extend(after_drains(&load.safe_drains));
     sentences.join(" ")
+}
+
+/// Says how many nodes a safe drain leaves under each policy.
+fn after_drains(drains: &[FinalDrain]) -> Option<String> {
+    let of_policy = |drain: &FinalDrain| {
+        let FinalDrain { policy, nodes_in_use, nodes_after_drain, .. } = drain;
+        format!("{nodes_after_drain} under {policy} (which uses {nodes_in_use} by then)")
+    };
+    Some(format!(
+        "Of the {} nodes at the end of the recording, a safe drain would leave {}.",
+        drains.first()?.nodes,
+        Vec::from_iter(drains.iter().map(of_policy)).join(", ")
+    ))
 }

@@ -24,7 +24,9 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
 use anyhow::Context;
-use fauxmaster::internal::{Focus, Run, RunConfig, find_policy, policy_files};
+use fauxmaster::internal::{
+    FinalDrain, Focus, LastState, Run, RunConfig, find_policy, policy_files,
+};
 use fauxmaster::replay::FactorArg;
 use fauxmaster::scenario::check_recorded;
 use fauxmaster::work::Work;
@@ -268,6 +270,8 @@ pub(crate) struct Finished {
     pub run: ReplayRun,
     /// For each offered load, the [warnings](results::LoadResults::warnings) of its rows.
     pub warnings: Vec<Vec<Vec<Warning>>>,
+    /// For each offered load, the [drains](results::LoadResults::safe_drains) of its rows.
+    pub drains: Vec<Vec<FinalDrain>>,
     /// The page of `--explore`, if the plan asks for it.
     pub explorer: Option<Output>,
 }
@@ -286,10 +290,34 @@ pub(crate) enum Part {
     Explore,
 }
 
+/// What a [`Part`] has produced.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(bound(deserialize = "'de: 'static"))]
+pub(crate) struct Outcome {
+    replays: Vec<Replayed>,
+    drains: Vec<FinalDrain>,
+    /// The page of `--explore`.
+    page: Option<String>,
+}
+
+impl Row<'_> {
+    /// Replays the row. With `drains`, the last state of a recorded cluster is then drained.
+    fn replay(self, drains: bool) -> anyhow::Result<Outcome> {
+        let Self { name, run, work, options } = self;
+        let mut last_state = LastState::of(work, options).filter(|_| drains);
+        let mut replayed = match &mut last_state {
+            Some(watch) => run.replay(work, options, watch)?,
+            None => run.replay(work, options, &mut ())?,
+        };
+        name.clone_into(&mut replayed.report.policy);
+        let drain = last_state.and_then(|state| state.drain(name, &options.policy, options.seed));
+        Ok(Outcome { replays: vec![replayed], drains: drain.into_iter().collect(), page: None })
+    }
+}
+
 impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
     type Part = Part;
-    /// The reports, or the page of `--explore`.
-    type Outcome = (Vec<Replayed>, Option<String>);
+    type Outcome = Outcome;
 
     fn inputs(&self) -> (Spec, &str, Vec<String>) {
         let design = &self.plan.design;
@@ -317,17 +345,21 @@ impl<W: Borrow<Work> + Sync> Preset for Replays<W> {
             Part::Policies(load, draw) => {
                 let prepared =
                     plan.prepare(work, plan.run.offered_load.get(load).copied(), draw)?;
-                let reports = plan.rows_of(&prepared).into_par_iter().map(
-                    |Row { name, run, work, options }| {
-                        let mut replayed = run.replay(work, options, &mut ())?;
-                        replayed.report.policy = name.to_owned();
-                        Ok(replayed)
-                    },
-                );
-                Ok((reports.collect::<anyhow::Result<_>>()?, None))
+                let rows = plan.rows_of(&prepared).into_par_iter().map(|row| row.replay(draw == 0));
+                let mut all = Outcome::default();
+                for of_row in rows.collect::<anyhow::Result<Vec<_>>>()? {
+                    all.replays.extend(of_row.replays);
+                    all.drains.extend(of_row.drains);
+                }
+                Ok(all)
             }
-            Part::Recorded => Ok((plan.recorded(work)?.into_iter().collect(), None)),
-            Part::Explore => Ok((Vec::new(), Some(explore::page(plan, work)?))),
+            Part::Recorded => {
+                let replays = plan.recorded(work)?.into_iter().collect();
+                Ok(Outcome { replays, ..Outcome::default() })
+            }
+            Part::Explore => {
+                Ok(Outcome { page: Some(explore::page(plan, work)?), ..Outcome::default() })
+            }
         }
     }
 }
@@ -350,7 +382,7 @@ impl Repeatable for Replays<Work> {
         progress: &(dyn Fn(Progress<'_>) + Sync),
         stored: &StoredResults,
     ) -> anyhow::Result<Contents> {
-        let Finished { mut run, warnings, explorer } = self.all(runner, progress)?;
+        let Finished { mut run, warnings, drains, explorer } = self.all(runner, progress)?;
         let rows = run.loads.iter_mut().flat_map(|(_, rows)| rows).chain(&mut run.rows);
         for report in rows.flat_map(|row| &mut row.reports).chain(&mut run.recorded) {
             stored.drop_newer_metrics(report);
@@ -360,6 +392,9 @@ impl Repeatable for Replays<Work> {
         let focus =
             if self.plan.design.follows_workload { Focus::of(trace) } else { Focus::Placement };
         let mut results = ReplayResults::with_focus(&run, trace, focus).with_warnings(warnings);
+        if stored.has_safe_drains() {
+            results = results.with_drains(drains);
+        }
         stored.drop_newer_warnings(&mut results);
         Ok(output::contents(&run, &results, stored.coded(&trace.doctor), explorer))
     }
@@ -383,28 +418,34 @@ impl<W: Borrow<Work> + Sync> Replays<W> {
             self.work.borrow().check_memory(runner.pool.thread_count().min(replay_count))?;
         }
         let mut outcomes = runner.outcomes(self, &parts, progress)?;
-        for Replayed { report, .. } in outcomes.iter_mut().flat_map(|it| &mut it.0) {
+        for Replayed { report, .. } in outcomes.iter_mut().flat_map(|outcome| &mut outcome.replays)
+        {
             // JSON has only the latter.
             report.allocation = report.allocation_by_resource.pair;
         }
-        let page = outcomes.pop_if(|_| design.explore).and_then(|it| it.1);
-        let recorded = outcomes.pop().and_then(|mut it| it.0.pop());
+        let page = outcomes.pop_if(|_| design.explore).and_then(|outcome| outcome.page);
+        let recorded = outcomes.pop().and_then(|mut outcome| outcome.replays.pop());
         let loads = outcomes.chunks(draws.len()).enumerate().map(|(load, by_draw)| {
             let row = |(index, first): (usize, &Replayed)| ReplayRow {
                 policy: first.policy.clone(),
-                reports: by_draw.iter().map(|(reports, _)| reports[index].report.clone()).collect(),
+                reports: by_draw
+                    .iter()
+                    .map(|outcome| outcome.replays[index].report.clone())
+                    .collect(),
             };
-            let rows: Vec<ReplayRow> = by_draw[0].0.iter().enumerate().map(row).collect();
+            let rows: Vec<ReplayRow> = by_draw[0].replays.iter().enumerate().map(row).collect();
             (run.offered_load.get(load).map(|load| load.0.value()), rows)
         });
         let loads: Vec<_> = loads.collect();
         let (rows, is_generated) =
             (loads[loads.len() - 1].1.clone(), self.work.borrow().is_generated());
-        let warnings = outcomes.iter().step_by(draws.len()).map(|(rows, _)| {
-            rows.iter().chain(&recorded).map(|row| row.warnings.clone()).collect()
+        let with_recorded_arrivals = || outcomes.iter().step_by(draws.len());
+        let warnings = with_recorded_arrivals().map(|outcome| {
+            outcome.replays.iter().chain(&recorded).map(|row| row.warnings.clone()).collect()
         });
         Ok(Finished {
             warnings: warnings.collect(),
+            drains: with_recorded_arrivals().map(|outcome| outcome.drains.clone()).collect(),
             run: ReplayRun {
                 flags: flags.clone(),
                 rows,

@@ -2,7 +2,7 @@
 
 use cell::Band;
 use clap::builder::TypedValueParser;
-use fauxmaster::internal::{AGAINST_RECORD, Coverage, Focus, METERED, queues};
+use fauxmaster::internal::{AGAINST_RECORD, Coverage, FinalDrain, Focus, METERED, queues};
 use fauxmaster::metrics::{accounting, distinct};
 use fauxmaster::stats::{Interval, difference_of};
 use replay::metrics::Row;
@@ -62,6 +62,9 @@ pub struct LoadResults {
     /// For a job log: how far its record bears the replay out, in words.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust: Option<String>,
+    /// For a recorded cluster: what a safe drain leaves at the end of each replay with the recorded arrivals.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) safe_drains: Vec<FinalDrain>,
     #[serde(skip)]
     pub(crate) focus: Focus,
     /// The warnings of each report that is [shown](ReplayResults::shown) with this load. They are unknown for results that a
@@ -82,6 +85,7 @@ impl LoadResults {
                 .collect(),
             verdict: None,
             trust: None,
+            safe_drains: Vec::new(),
             warnings: None,
             focus,
         }
@@ -320,6 +324,17 @@ impl ReplayResults {
     /// Returns the rows of tables and the lines of figures: the policies, and the trace's own scheduler.
     pub(crate) fn shown<'a>(&'a self, load: &'a LoadResults) -> Vec<&'a Report> {
         load.rows.iter().chain(&self.recorded).collect()
+    }
+
+    /// Gives each offered load the [drains](LoadResults::safe_drains) of its rows, and adds them to its verdict.
+    pub(crate) fn with_drains(mut self, by_load: Vec<Vec<FinalDrain>>) -> Self {
+        for (load, drains) in
+            self.loads.iter_mut().zip(by_load).filter(|(_, drains)| !drains.is_empty())
+        {
+            load.safe_drains = drains;
+            load.verdict = Some(super::fewest_nodes::headline(load, self.recorded.as_ref()));
+        }
+        self
     }
 
     /// Gives each offered load the [warnings](LoadResults::warnings) of its rows.

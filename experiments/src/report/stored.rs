@@ -112,6 +112,11 @@ impl StoredResults {
         }
     }
 
+    /// Whether the version which wrote the results drained recorded clusters.
+    pub(crate) fn has_safe_drains(&self) -> bool {
+        self.json["loads"][0].get("safe_drains").is_some()
+    }
+
     fn has_peak_load(&self) -> bool {
         self.json["rows"][0].get("peak_offered_load").is_some()
     }

@@ -7,6 +7,7 @@
 //! - `connection`, `record` and `serve`: log in to a running cluster, write its history to a file, and place its pods.
 //! - `eviction` and `safe_drain`: which pods may be evicted, and which drains hold under the cluster's own scheduler.
 //! - `aftermath`, with `rollouts`, `headroom` and `weak_spots`: whether a cluster still works after a drain.
+//! - `final_drain`: what a safe drain would free at the end of a replay.
 //! - `drain_commands`: the calls of `kubectl` that carry a drain out.
 
 pub(crate) mod aftermath;
@@ -18,6 +19,7 @@ pub(crate) mod connection;
 pub mod decisions;
 pub(crate) mod drain_commands;
 pub(crate) mod eviction;
+pub(crate) mod final_drain;
 pub(crate) mod headroom;
 pub(crate) mod move_limits;
 pub mod real;

@@ -24,7 +24,7 @@ use crate::internal::interrupt;
 use crate::{PackOptions, workload};
 
 /// Steps of the search, as in `fauxmaster removable` by default.
-const SEARCH_STEPS: u64 = 20;
+pub(super) const SEARCH_STEPS: u64 = 20;
 
 /// The nodes that can go together, and those that cannot.
 #[derive(Clone, Debug, Default, Serialize)]

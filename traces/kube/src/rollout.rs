@@ -1,6 +1,4 @@
 //! Reads how a Deployment rolls out its next revision.
-//!
-//! Source: `ResolveFenceposts` in `pkg/controller/deployment/util`, and the defaults of `apps/v1`.
 
 use cell::internal::{PodCount, RolloutPace};
 use k8s_openapi::api::apps::v1 as apps;
@@ -9,9 +7,6 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::objects::Reading;
 use super::owners::TEMPLATE_HASH;
 use super::pod::{Template, template};
-
-/// The default of both `maxSurge` and `maxUnavailable`.
-const DEFAULT_BOUND: PodCount = PodCount::Percent(25);
 
 /// A value of the label [`TEMPLATE_HASH`] that no present pod has.
 const NEXT_HASH: &str = "next-revision";
@@ -49,27 +44,17 @@ impl NextRevision {
 }
 
 fn pace(bounds: Option<&apps::RollingUpdateDeployment>, replicas: u32) -> RolloutPace {
-    let hundredths = |bound: Option<&IntOrString>| match count(bound) {
-        PodCount::Number(number) => 100 * u64::from(number),
-        PodCount::Percent(percent) => u64::from(percent) * u64::from(replicas),
-    };
-    let at_most_all = |count: u64| u32::try_from(count).unwrap_or(u32::MAX).min(replicas);
-
-    let surge = hundredths(bounds.and_then(|bounds| bounds.max_surge.as_ref()));
-    let unavailable = hundredths(bounds.and_then(|bounds| bounds.max_unavailable.as_ref()));
-    let max_surge = at_most_all(surge.div_ceil(100));
-    // If both bounds come to 0, the controller lets one pod be missing.
-    let max_unavailable = at_most_all(unavailable / 100).max(u32::from(max_surge == 0));
-    RolloutPace { replicas, max_surge, max_unavailable }
+    let surge = bounds.and_then(|bounds| count(bounds.max_surge.as_ref()?));
+    let unavailable = bounds.and_then(|bounds| count(bounds.max_unavailable.as_ref()?));
+    RolloutPace::of(replicas, surge, unavailable)
 }
 
 /// Reads a bound. An invalid bound counts as absent: no API server accepts it, and most commands do not need the strategy.
-fn count(bound: Option<&IntOrString>) -> PodCount {
-    let stated = bound.and_then(|bound| match bound {
+fn count(bound: &IntOrString) -> Option<PodCount> {
+    match bound {
         IntOrString::Int(number) => u32::try_from(*number).ok().map(PodCount::Number),
         IntOrString::String(text) => text.strip_suffix('%')?.parse().ok().map(PodCount::Percent),
-    });
-    stated.unwrap_or(DEFAULT_BOUND)
+    }
 }
 
 #[cfg(test)]
