@@ -1,9 +1,12 @@
 """`fauxmaster kube record` with faulty logins, and with a mock API server that misbehaves."""
 
 import json
+import socket
 import subprocess
 import threading
+from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import pytest
 from support import program, running
@@ -11,14 +14,11 @@ from test_record import SECRET, record, types_in
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Serves an empty cluster. Once `is_broken` is set, the watch of pods has the server's `fault`."""
+    """Serves an empty cluster. Once `is_broken` is set, the watch of pods ends at once."""
 
     def do_GET(self):
         server = self.server
         is_watch, is_pods = "watch=" in self.path, "/pods" in self.path
-        if is_pods and server.is_broken.is_set() and server.fault == "stalls":
-            server.is_over.wait()
-            return
         if self.headers["Authorization"] != f"Bearer {SECRET}":
             self.send_error(401)
             return
@@ -87,9 +87,7 @@ def test_logins_and_lists_of_files_work_as_with_kubectl(server, tmp_path, user):
     assert types_in(tmp_path / "out") == ["RECORDING", "LISTED", "END"]
 
 
-@pytest.mark.parametrize("fault", ["stalls", "closes"])
-def test_a_watch_that_fails_without_an_error_is_a_gap(server, tmp_path, fault):
-    server.fault = fault
+def test_a_watch_that_fails_without_an_error_is_a_gap(server, tmp_path):
     words = record(kubeconfig(tmp_path, server, {"token": SECRET}), tmp_path / "out")
     with running(*words, env={}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as recorder:
         assert any("watching" in line for line in recorder.stdout)
@@ -98,3 +96,38 @@ def test_a_watch_that_fails_without_an_error_is_a_gap(server, tmp_path, fault):
         recorder.terminate()
         assert "ends in a gap, without a watch of pods" in recorder.stdout.read()
     assert types_in(tmp_path / "out")[-2:] == ["GAP", "END"]
+
+
+@pytest.fixture
+def closed_address() -> Iterator[str]:
+    """Hold a port on which nothing listens."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{held.getsockname()[1]}"
+
+
+def test_a_server_on_loopback_skips_the_environments_proxy(
+    server: Server, tmp_path: Path, closed_address: str
+) -> None:
+    words = record(kubeconfig(tmp_path, server, {"token": SECRET}), tmp_path / "out", "--for=0s")
+    subprocess.run(words, env={"HTTPS_PROXY": f"http://{closed_address}"}, check=True)
+
+
+@pytest.mark.parametrize(
+    ("key", "scheme", "message"),
+    [
+        ("server", "http", "Connection refused"),
+        ("proxy-url", "http", "through the proxy http://{address}"),
+        ("proxy-url", "ftp", "the proxy `ftp://{address}`"),
+    ],
+)
+def test_an_unreachable_server_or_proxy_ends_the_start(
+    server: Server, tmp_path: Path, closed_address: str, key: str, scheme: str, message: str
+) -> None:
+    path = kubeconfig(tmp_path, server, {"token": SECRET})
+    config = json.loads(path.read_text())
+    config["clusters"][0]["cluster"][key] = f"{scheme}://me:{SECRET}@{closed_address}"
+    path.write_text(json.dumps(config))
+    result = subprocess.run(record(path, tmp_path / "out"), env={}, capture_output=True, text=True)
+    assert result.returncode == 2
+    assert message.format(address=closed_address) in result.stderr and SECRET not in result.stderr

@@ -42,6 +42,7 @@ pub(crate) struct Worker {
     pods_version: u64,
     /// Whether a call has waited for the watch of pods in vain. Later calls do not wait, until the watch delivers again.
     are_pods_silent: bool,
+    has_warned_of_busy_server: bool,
 }
 
 impl Worker {
@@ -53,6 +54,7 @@ impl Worker {
             behind: (0..RECORDED_KINDS.len()).collect(),
             pods_version: 0,
             are_pods_silent: false,
+            has_warned_of_busy_server: false,
         }
     }
 
@@ -160,6 +162,13 @@ impl Worker {
                     self.decider.begin();
                     self.status.is_watching.store(true, Ordering::Relaxed);
                     self.status.tell(note);
+                }
+            }
+            Change::Busy { cause } => {
+                if !std::mem::replace(&mut self.has_warned_of_busy_server, true) {
+                    self.status.tell(format!(
+                        "the API server is busy, so the extender keeps trying: {cause}"
+                    ));
                 }
             }
             Change::Lost { cause, .. } => {

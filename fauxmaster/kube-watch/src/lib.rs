@@ -2,16 +2,23 @@
 //!
 //! - This file finds the cluster as `kubectl` does, and runs the watches on a thread of their own.
 //! - `login`: kubeconfigs and credentials.
+//! - `session`: the login that all watches share.
+//! - `proxy`: whether a proxy is used.
 //! - `follow`: the list and the watch of one kind, and how they recover.
+//! - `busy`: the answers of a busy server.
 //! - `object`: parsing an object.
 
+mod busy;
 mod follow;
 mod login;
 mod object;
+mod proxy;
+mod session;
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use kube::Config;
@@ -20,6 +27,7 @@ use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
 use self::follow::Follower;
+use self::session::Session;
 
 /// The maximum number of updates that wait for their receiver. With more, the watches pause.
 const BACKLOG_MAX: usize = 256;
@@ -31,6 +39,8 @@ pub struct Resource {
     pub api_version: &'static str,
     /// Such as `pods`.
     pub plural: &'static str,
+    /// How long a busy server or a slow login may delay the renewal of the watch before the watch counts as lost.
+    pub delay_max: Duration,
 }
 
 /// News about one of the resources.
@@ -55,7 +65,12 @@ pub enum Change {
     Deleted(Value),
     /// The watch has begun, or works again.
     Watching,
-    /// The watch has failed, and is tried again.
+    /// The server is too busy for the first list or watch, which is tried again without a limit.
+    Busy {
+        /// The server's answer.
+        cause: String,
+    },
+    /// The watch has failed or is too late, and is tried again.
     Lost {
         /// The time of the last contact.
         since: SystemTime,
@@ -115,7 +130,13 @@ impl Cluster {
                     context: Some(context.clone()),
                     ..KubeConfigOptions::default()
                 };
-                (context, runtime.block_on(Config::from_custom_kubeconfig(file, &options))?)
+                let has_own_proxy = proxy::is_in_kubeconfig(&file, &context);
+                let mut config =
+                    runtime.block_on(Config::from_custom_kubeconfig(file, &options))?;
+                if !has_own_proxy {
+                    proxy::skip_for_loopback(&mut config);
+                }
+                (context, config)
             }
         };
         Ok(Self { context, server: login::server(&config), config, runtime })
@@ -129,8 +150,14 @@ impl Cluster {
         let Self { config, runtime, .. } = self;
         let client = runtime.block_on(async { login::log_in(&config) })?;
         let (sender, receiver) = sync_channel(BACKLOG_MAX);
+        let session = Arc::new(Session::new(config, client));
         let follower = |(position, &resource)| {
-            Follower::new(resource, position, config.clone(), client.clone(), sender.clone())
+            runtime.block_on(Follower::new(
+                resource,
+                position,
+                Arc::clone(&session),
+                sender.clone(),
+            ))
         };
         let followers: Vec<Follower> = resources.iter().enumerate().map(follower).collect();
         std::thread::spawn(move || {

@@ -7,6 +7,8 @@ use kube::client::AuthError;
 use kube::config::{Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 
+use crate::{busy, proxy};
+
 /// Reads a kubeconfig, or else merges those that `kubectl` would use. Missing files in `KUBECONFIG` are skipped.
 pub(crate) fn read_kubeconfig(path: Option<&Path>) -> anyhow::Result<Kubeconfig> {
     let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
@@ -56,6 +58,7 @@ pub(crate) fn log_in(config: &Config) -> anyhow::Result<Client> {
         own.auth_info.token_file = None;
     }
     Client::try_from(own)
+        .map(busy::with_retry_after)
         .map_err(|error| anyhow!("cannot log in: {}", cause(&error.into(), config)))
 }
 
@@ -64,6 +67,9 @@ pub(crate) fn cause(error: &anyhow::Error, config: &Config) -> String {
     let plugin = config.auth_info.exec.as_ref();
     let command = plugin.and_then(|plugin| plugin.command.as_deref()).unwrap_or_default();
     let root = error.root_cause().to_string();
+    let proxy = proxy::address(config);
+    let route =
+        proxy.as_ref().map(|proxy| format!(", through the proxy {proxy}")).unwrap_or_default();
     match (error.chain().find_map(|cause| cause.downcast_ref()), error.downcast_ref()) {
         (Some(AuthError::AuthExecRun { out, .. }), _) => {
             format!(
@@ -88,12 +94,23 @@ pub(crate) fn cause(error: &anyhow::Error, config: &Config) -> String {
         }
         (_, Some(kube::Error::Api(status))) => format!("{} (HTTP {})", status.message, status.code),
         (_, Some(kube::Error::SerdeError(_))) => {
-            "the answer is not that of a Kubernetes API server".to_owned()
+            format!("the answer is not that of a Kubernetes API server{route}")
         }
+        // `kube`'s message has the proxy's password.
+        (
+            _,
+            Some(
+                kube::Error::ProxyProtocolUnsupported { .. }
+                | kube::Error::ProxyProtocolDisabled { .. },
+            ),
+        ) => format!(
+            "the protocol of the proxy `{}` is missing or not supported",
+            proxy.unwrap_or_default()
+        ),
         _ if root.contains("UnsupportedCertVersion") => {
             "certificates must have X.509 version 3".to_owned()
         }
-        _ => root,
+        _ => root + &route,
     }
     .trim()
     .to_owned()

@@ -24,9 +24,24 @@ impl ConnectionArgs {
 
         let cluster = Cluster::find(self.kubeconfig.as_deref(), self.context.as_deref())?;
         tell(&format!("context {}, server {}", cluster.context, cluster.server));
-        cluster.watch(
-            &RECORDED_KINDS
-                .map(|kind| Resource { api_version: kind.api_version, plural: kind.plural }),
-        )
+        cluster.watch(&RECORDED_KINDS.map(|kind| Resource {
+            api_version: kind.api_version,
+            plural: kind.plural,
+            delay_max: delay_max(kind.name),
+        }))
+    }
+}
+
+/// Returns how late the changes of a kind may arrive before its watch counts as lost.
+#[cfg(feature = "kube-client")]
+fn delay_max(kind: &str) -> std::time::Duration {
+    use std::time::Duration;
+
+    match kind {
+        // A recording dates a change by its arrival, and a policy scores by these two kinds. The limit still allows for a
+        // login plugin that takes 2.5 s for each of the seven watches in turn.
+        "Pod" | "Node" => Duration::from_secs(20),
+        // The other kinds rarely change. By default, Kubernetes keeps the history of changes for this long.
+        _ => Duration::from_mins(5),
     }
 }

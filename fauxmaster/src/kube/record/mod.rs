@@ -55,6 +55,7 @@ struct Recorder<'a> {
     change_count: u64,
     gap_count: u64,
     has_warned_of_numbers: bool,
+    has_warned_of_busy_server: bool,
 }
 
 /// Records until the time is over or the recording is stopped. Returns a summary for the user.
@@ -68,6 +69,7 @@ pub(crate) fn record(updates: &Receiver<Update>, options: &Options<'_>) -> anyho
         change_count: 0,
         gap_count: 0,
         has_warned_of_numbers: false,
+        has_warned_of_busy_server: false,
     };
     let result = recorder.run(updates);
     let Some(began) = recorder.began else {
@@ -143,6 +145,13 @@ impl Recorder<'_> {
             Change::Watching => {
                 if self.behind.remove(&resource) && self.behind.is_empty() {
                     self.catch_up()?;
+                }
+            }
+            Change::Busy { cause } => {
+                if !std::mem::replace(&mut self.has_warned_of_busy_server, true) {
+                    (self.options.tell)(&format!(
+                        "the API server is busy, so the recorder keeps trying: {cause}"
+                    ));
                 }
             }
             Change::Lost { since, cause } => {
