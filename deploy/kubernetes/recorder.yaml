@@ -1,4 +1,5 @@
-# An account with all the rights that `fauxmaster kube record` needs. See docs/kubernetes-history.md.
+# An account with all the rights that `fauxmaster kube record` needs. optional/recording.yaml runs the recorder with it.
+# See docs/kubernetes-history.md.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,10 +1,13 @@
 """`fauxmaster kube record` on a real control plane, with the rights of deploy/kubernetes/recorder.yaml."""
 
+import gzip
 import json
+import os
 import signal
 import subprocess
 import zlib
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from control_plane import ControlPlane
@@ -104,6 +107,46 @@ def test_a_recording_survives_a_restart_and_a_kill_and_has_no_secrets(cluster, t
         assert "nodes: 2; pods: 5;" in notes and "gaps in the recording" in notes
         assert ("break off" in notes) == (path == hashed)
         assert report["tasks"]["running"] == 4
+
+
+def admitted_recorder(cluster: ControlPlane) -> dict:
+    """Apply the recorder's workload, and return the spec of its pod once that is admitted as `restricted`."""
+    cluster.kubectl("label namespace fauxmaster pod-security.kubernetes.io/enforce=restricted")
+    cluster.kubectl(f"apply -f {ROOT}/deploy/kubernetes/optional/recording.yaml")
+    path = "/api/v1/namespaces/fauxmaster/pods"
+    cluster.wait(lambda: cluster.call(path)["items"])
+    (pod,) = cluster.call(path)["items"]
+    cluster.kubectl("scale -n fauxmaster deployment recorder --replicas=0")
+    cluster.wait(lambda: not cluster.call(path)["items"])
+    return pod["spec"]
+
+
+def test_each_start_of_the_manifests_recorder_adds_a_file_to_its_volume(
+    cluster: ControlPlane, tmp_path: Path
+) -> None:
+    pod = admitted_recorder(cluster)
+    (volume,) = pod["volumes"]
+    cluster.kubectl(f"get pvc -n fauxmaster {volume['persistentVolumeClaim']['claimName']}")
+    for container in pod["containers"]:
+        assert container["volumeMounts"] == [{"name": volume["name"], "mountPath": container["workingDir"]}]
+
+    # `tini` only passes signals on to the rest of the command.
+    container = pod["containers"][0]
+    words = container["command"][2:] + container["args"]
+    environment = {
+        "PATH": f"{program('fauxmaster').parent}:{os.defpath}",
+        "KUBECONFIG": cluster.config_of("fauxmaster", pod["serviceAccountName"]),
+    }
+    for ending in signal.SIGKILL, signal.SIGTERM:
+        with running(*words, cwd=tmp_path, env=environment, stderr=subprocess.PIPE, text=True) as recorder:
+            assert any("watching" in line for line in recorder.stderr)
+            recorder.send_signal(ending)
+            recorder.wait()
+
+    killed, stopped = sorted(tmp_path.iterdir())
+    assert "LISTED" in types_in(killed) and "END" not in types_in(killed)
+    assert (recorder.returncode, types_in(stopped)[-1]) == (0, "END")
+    assert gzip.decompress(stopped.read_bytes()).decode() == text_of(stopped)
 
 
 def test_the_example_works_in_comparisons_studies_and_benchmarks(tmp_path):
