@@ -82,6 +82,11 @@ data:
       resourceName: scheduler
     profiles:
       - schedulerName: fauxmaster
+        # Pack the pods that the policy misses. The policy leaves only one node, so scores never overrule it.
+        pluginConfig:
+          - name: NodeResourcesFit
+            args:
+              scoringStrategy: {type: MostAllocated}
     # The policy can choose only among the nodes that kube-scheduler has looked at.
     percentageOfNodesToScore: 100
     extenders:

@@ -85,6 +85,8 @@ def test_the_manifests_run_as_they_are_and_the_extender_can_only_read(scheduler)
         assert [decision["node"] for decision in scheduler.decisions(1)] == nodes
     cluster = scheduler.cluster
     assert "forbidden" not in (cluster.folder / "second.log").read_text()
+    # The recorder's workload starts only on request.
+    assert cluster.kubectl("get deployments,pvc -A -o name") == "deployment.apps/scheduler\n"
 
     def rights(login):
         return {" ".join(line.split()) for line in cluster.kubectl(f"auth can-i --list {login}").splitlines()}
@@ -119,9 +121,18 @@ def test_a_burst_is_packed_and_a_frozen_or_killed_extender_strands_no_pod(schedu
     with scheduler.extender("--policy=best-fit", PATIENT) as extender:
         (packed,) = set(place(scheduler, *(pod(f"burst-{number}") for number in range(6))))
         extender.send_signal(signal.SIGSTOP)
-        assert place(scheduler, pod("frozen")) != [packed]
+        assert place(scheduler, pod("frozen")) == [packed]
         extender.kill()
-        assert place(scheduler, pod("killed")) != [packed]
+        assert place(scheduler, pod("killed")) == [packed]
+
+
+def test_the_policy_overrules_the_profile_which_packs_the_pods_that_it_misses(
+    scheduler: SecondScheduler,
+) -> None:
+    place(scheduler, *(pod(f"bound-{number}", nodeName="node-1") for number in range(5)))
+    with scheduler.extender("--policy=kube-1.34", PATIENT):
+        assert place(scheduler, pod("chosen")) != ["node-1"]
+    assert place(scheduler, pod("missed")) == ["node-1"]
 
 
 def test_a_score_in_a_file_sees_labels_and_may_fail(scheduler, tmp_path):
@@ -153,7 +164,7 @@ def test_a_hanging_policy_is_unhealthy_and_takes_over_again(scheduler):
         return machines.tasks
 
     with served(scheduler, hangs, patience=1):
-        assert len(set(place(scheduler, pod("first"), pod("second")))) == 2
+        place(scheduler, pod("first"), pod("second"))
         assert (scheduler.health(), scheduler.counts()) == (503, {"late": 2})
         released.set()
         scheduler.cluster.wait(lambda: scheduler.health() == 200)
@@ -223,9 +234,13 @@ def test_the_scheduler_does_not_preempt_its_own_pod(scheduler, own_pod):
 
 @pytest.mark.parametrize("name", ["default-scheduler", "fauxmaster"])
 def test_shadow_mode_reports_differences_and_changes_nothing(scheduler, name):
+    # Both schedulers follow this preference, which `best-fit` ignores.
+    term = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "kubernetes.io/hostname"}
+    apart = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": term}]}
+    options = {"labels": {"app": "web"}, "schedulerName": name, "affinity": {"podAntiAffinity": apart}}
     with scheduler.extender("--policy=best-fit", "--shadow") as extender:
-        (first,) = place(scheduler, pod("first", schedulerName=name))
-        (second,) = place(scheduler, pod("second", schedulerName=name))
+        (first,) = place(scheduler, pod("first", **options))
+        (second,) = place(scheduler, pod("second", **options))
         assert [decision["outcome"] for decision in scheduler.decisions(2)] == ["agreed", "differed"]
         assert extender.stdout.readline().startswith(
             f"default/second is on {second}, but the policy prefers {first}"
