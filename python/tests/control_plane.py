@@ -212,9 +212,15 @@ class ControlPlane:
         self.wait(is_settled)
         return [pod["metadata"]["name"] for pod in self.pods() if "nodeName" not in pod["spec"]]
 
-    def carry_out(self, commands):
+    def carry_out(self, commands, status=0, watch=lambda pods: None):
         """Run shell commands as a user would paste them, while the nodes do their part."""
+
+        def is_over():
+            pods = self.pods()
+            watch(pods)
+            return not self.act_as_kubelets(pods) and shell.poll() is not None
+
         environment = self.environment | {"PATH": f"{PROGRAMS}:{os.defpath}"}
         with running("/bin/sh", "-ec", "\n".join(commands), env=environment) as shell:
-            self.wait(lambda: not self.act_as_kubelets(self.pods()) and shell.poll() is not None)
-            assert shell.returncode == 0
+            self.wait(is_over)
+            assert shell.returncode == status

@@ -1,6 +1,7 @@
 """The advice of `fauxmaster removable`, carried out on a real control plane.
 
-`python test_drain.py 20` measures the figures in docs/validation.md.
+`python test_drain.py 20` measures the figures in docs/validation.md. A further argument names the program
+`fauxmaster` of another version, whose advice for the same dumps is then counted too.
 """
 
 import json
@@ -8,13 +9,17 @@ import random
 import subprocess
 import sys
 import tempfile
+import time
+from collections import Counter
 from pathlib import Path
 
-from control_plane import ControlPlane
+from control_plane import ControlPlane, condition
 from support import program
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+# A measurement calls a rollout hung after so long without a change. kube-scheduler backs off for up to 10 s.
+PATIENCE_SECONDS = 20
 
 
 def node(number, cores):
@@ -78,51 +83,167 @@ def random_cluster(seed, node_count, load):
     return nodes + budgets + [workload for _, workload in workloads]
 
 
+def budget(name, app, max_unavailable):
+    spec = {"selector": {"matchLabels": {"app": app}}, "maxUnavailable": max_unavailable}
+    return {
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
+
+
 def budgets_are_current(cluster):
-    states = [budget["status"] for budget in cluster.call("/apis/policy/v1/poddisruptionbudgets")["items"]]
-    return all(state["disruptionsAllowed"] == 2 for state in states)
+    budgets = cluster.call("/apis/policy/v1/poddisruptionbudgets")["items"]
+    return all(
+        listed["status"]["disruptionsAllowed"] == listed["spec"]["maxUnavailable"] for listed in budgets
+    )
 
 
-def drain_as_advised(cluster, pod_count):
-    """Follow the advice for a cluster, check that all its pods run again, and return the advice."""
+def advice_on(dump, fauxmaster=None):
+    words = [fauxmaster or program("fauxmaster"), "removable", "--manifests", dump, "--json", "--quiet"]
+    return json.loads(subprocess.run(words, stdout=subprocess.PIPE).stdout)
+
+
+def settled_dump(cluster, pod_count):
     cluster.settle(pod_count)
     cluster.wait(lambda: budgets_are_current(cluster))
-    words = [program("fauxmaster"), "removable", "--manifests", cluster.dump(), "--json"]
-    advice = json.loads(subprocess.check_output(words))
-    cluster.carry_out(advice["drain_commands"])
+    return cluster.dump()
+
+
+def ready_counts(pods):
+    ready = [pod for pod in pods if condition(pod, "Ready").get("status") == "True"]
+    return Counter(
+        pod["metadata"]["labels"]["app"] for pod in ready if "deletionTimestamp" not in pod["metadata"]
+    )
+
+
+def drain_as_advised(cluster, advice):
+    """Paste the script, and check that all pods run again. Return the most pods that each app was missing."""
+    pod_count, before, missing = len(cluster.pods()), ready_counts(cluster.pods()), Counter()
+
+    def count_missing(pods):
+        nonlocal missing
+        missing |= before - ready_counts(pods)
+
+    cluster.carry_out([advice["drain_script"]], watch=count_missing)
+    # The script has waited for the replacements.
+    assert ready_counts(cluster.pods()) == before
     assert cluster.settle(pod_count) == []
     pods = [pod for pod in cluster.pods() if pod["metadata"]["ownerReferences"][0]["kind"] != "DaemonSet"]
     assert not {pod["spec"]["nodeName"] for pod in pods} & set(advice["safe_to_drain"])
-    return advice
+    return missing
 
 
-def test_the_advised_commands_free_nodes_and_spare_a_job(tmp_path):
-    # All pods have one size, so two nodes hold them however the real scheduler breaks its ties.
+def rolls_out(cluster, name, image, patience_seconds=None):
+    """Give a Deployment another image, and return whether its rollout finishes. If not, undo the change."""
+    path = f"/apis/apps/v1/namespaces/default/deployments/{name}"
+    containers = [{"name": "main", "image": image}]
+    spec = cluster.call(path, "PATCH", {"spec": {"template": {"spec": {"containers": containers}}}})["spec"]
+    selected = f"/api/v1/pods?labelSelector=app%3D{spec['template']['metadata']['labels']['app']}"
+    last_change, images = time.monotonic(), []
+
+    def is_over():
+        nonlocal last_change, images
+        pods = cluster.call(selected)["items"]
+        if cluster.act_as_kubelets(pods):
+            last_change = time.monotonic()
+            return False
+        images = [
+            pod["spec"]["containers"][0]["image"] if "nodeName" in pod["spec"] else None for pod in pods
+        ]
+        has_hung = patience_seconds is not None and time.monotonic() - last_change > patience_seconds
+        return has_hung or images == [image] * spec["replicas"]
+
+    cluster.wait(is_over)
+    has_finished = images == [image] * spec["replicas"]
+    if not has_finished:
+        cluster.kubectl(f"rollout undo deployment {name}")
+    return has_finished
+
+
+def test_the_advised_script_frees_nodes_within_a_budget_and_spares_a_job_and_a_rollout(tmp_path):
+    # Each node has room for seven pods of one core besides its daemon. Two nodes would hold all 14 pods, but
+    # not the extra pod of a rollout.
+    strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
+    in_memory = [{"name": "shm", "emptyDir": {"medium": "Memory"}}]
     workloads = [
         workload("DaemonSet", {}),
         workload("Job", {"backoffLimit": 0}, restartPolicy="Never"),
-        workload("Deployment", {"replicas": 11}, volumes=[{"name": "shm", "emptyDir": {"medium": "Memory"}}]),
+        workload("Deployment", {"replicas": 13, "strategy": strategy}, volumes=in_memory),
     ]
     with ControlPlane(tmp_path) as cluster:
-        cluster.create([node(number, 8) for number in range(4)])
-        for added, pod_count in zip(workloads, [4, 5, 16], strict=True):
+        cluster.create([*(node(number, 8) for number in range(4)), budget("web", "Deployment", 2)])
+        for added, pod_count in zip(workloads, [4, 5, 18], strict=True):
             cluster.create([added])
             cluster.settle(pod_count)
-        advice = drain_as_advised(cluster, 16)
-        assert len(advice["safe_to_drain"]) == 2
+        advice = advice_on(settled_dump(cluster, 18))
+        assert len(advice["safe_to_drain"]) == 1
+
+        # If something else has taken the room, the script gives up and opens the node again.
+        others = {f"node-{number}" for number in range(4)} - set(advice["safe_to_drain"])
+        cluster.kubectl("delete pdb web")
+        cluster.kubectl(f"taint node {' '.join(others)} full:NoSchedule")
+        cluster.carry_out(["DRAIN_SECONDS=3", advice["drain_script"]], status=1)
+        assert not any(
+            listed["spec"].get("unschedulable") for listed in cluster.call("/api/v1/nodes")["items"]
+        )
+        assert cluster.settle(18) == []
+        cluster.kubectl(f"taint node {' '.join(others)} full-")
+
+        # The node has at least three replicas, which is more than the budget lets go at once.
+        cluster.create([budget("web", "Deployment", 2)])
+        missing = drain_as_advised(cluster, advice_on(settled_dump(cluster, 18)))
+        assert missing["Deployment"] <= 2
+        assert rolls_out(cluster, "deployment", "next")
         assert "failed" not in cluster.call("/apis/batch/v1/namespaces/default/jobs/job")["status"]
 
 
-def measure(cluster_count):
-    for seed in range(cluster_count):
-        objects = random_cluster(seed, node_count=15, load=0.6)
-        pod_count = sum(listed.get("spec", {}).get("replicas", 0) for listed in objects)
-        with tempfile.TemporaryDirectory() as folder, ControlPlane(Path(folder)) as cluster:
-            cluster.create(objects)
-            advice = drain_as_advised(cluster, pod_count)
-        safe, planned = len(advice["safe_to_drain"]), len(advice["removable"])
-        print(f"cluster {seed}: all {pod_count} pods run, and {safe} of {planned} planned nodes are free")
+def with_budgets(objects, seed):
+    """Give four of five Deployments the budget `maxUnavailable: 1`, in the place of all other budgets."""
+    draw = random.Random(seed)
+    names = [listed["metadata"]["name"] for listed in objects if listed["kind"] == "Deployment"]
+    budgets = [budget(name, name, 1) for name in names if draw.random() < 0.8]
+    return [listed for listed in objects if listed["kind"] != "PodDisruptionBudget"] + budgets
+
+
+def finishing_rollouts(cluster, names, image, pod_count):
+    finishing = []
+    for name in names:
+        if rolls_out(cluster, name, image, PATIENCE_SECONDS):
+            finishing.append(name)
+        else:
+            cluster.settle(pod_count, may_be_pending=True)
+    return finishing
+
+
+def measure(seed, other_version=None):
+    objects = with_budgets(random_cluster(seed, node_count=15, load=0.6), seed)
+    pod_count = sum(listed.get("spec", {}).get("replicas", 0) for listed in objects)
+    names = [listed["metadata"]["name"] for listed in objects if listed["kind"] == "Deployment"]
+    protected = [listed["metadata"]["name"] for listed in objects if listed["kind"] == "PodDisruptionBudget"]
+    with tempfile.TemporaryDirectory() as folder, ControlPlane(Path(folder)) as cluster:
+        cluster.create(objects)
+        cluster.settle(pod_count)
+        could_roll_out = finishing_rollouts(cluster, names, "before", pod_count)
+
+        dump = settled_dump(cluster, pod_count)
+        without_budgets = dump.with_name("without-budgets.yaml")
+        without_budgets.write_text(cluster.kubectl("get nodes,pods,deployments,replicasets -A -o yaml"))
+        advice = advice_on(dump)
+        row = {"cluster": seed, "pods": pod_count, "freed": len(advice["safe_to_drain"])}
+        row["planned"] = len(advice["removable"])
+        row["without_budgets"] = len(advice_on(without_budgets)["safe_to_drain"])
+        if other_version:
+            row["other_version"] = len(advice_on(dump, other_version)["safe_to_drain"])
+
+        missing = drain_as_advised(cluster, advice)
+        row["violated_budgets"] = sum(missing[name] > 1 for name in protected)
+        row["deployments"], row["rollouts_before"] = len(names), len(could_roll_out)
+        row["rollouts_after"] = len(finishing_rollouts(cluster, could_roll_out, "after", pod_count))
+    print(json.dumps(row), flush=True)
 
 
 if __name__ == "__main__":
-    measure(int(sys.argv[1]))
+    for seed in range(int(sys.argv[1])):
+        measure(seed, *sys.argv[2:])

@@ -28,7 +28,8 @@ def drain(scheduler, pod_count, is_steered=True):
     path.write_bytes(subprocess.check_output(words))
     plan = json.loads(path.read_text())
     with scheduler.extender(f"--steer={path}", "--patience=60s") if is_steered else nullcontext():
-        cluster.carry_out(plan["steered_commands"])
+        # Without steering, the script would stop at the first pending pod.
+        cluster.carry_out([plan["steered_script"]] if is_steered else plan["steered_commands"])
         pending = cluster.settle(pod_count, may_be_pending=True)
         steered_count = scheduler.counts().get("steered", 0)
     assert not {pod["spec"].get("nodeName") for pod in cluster.pods()} & set(plan["removable"])
@@ -47,6 +48,9 @@ def test_a_plan_that_first_makes_room_frees_its_node(tmp_path):
                 pod_count += 1
                 kind = "StatefulSet" if cores == 2 else "Deployment"
                 controller = workload(kind, {"replicas": 1}, cores, schedulerName="fauxmaster")
+                if kind == "Deployment":
+                    # Two full nodes have no room for the extra pod of a rolling update.
+                    controller["spec"]["strategy"] = {"type": "Recreate"}
                 controller["metadata"]["name"] = controller["spec"]["selector"]["matchLabels"]["app"] = (
                     f"app{pod_count}"
                 )

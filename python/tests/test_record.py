@@ -159,7 +159,14 @@ def test_the_example_works_in_comparisons_studies_and_benchmarks(tmp_path):
         row["metrics"]["nodes_in_use"]["value"] for row in (results["recorded"], results["rows"][0])
     )
     assert modelled == pytest.approx(real, rel=0.05)
+    spreading, packing = results["loads"][0]["safe_drains"]
+    assert packing["nodes_after_drain"] <= spreading["nodes_after_drain"] < spreading["nodes_in_use"] == 12
+    assert f"drain would leave {spreading['nodes_after_drain']} under" in results["loads"][0]["verdict"]
     command(f"experiments verify {tmp_path}/replay")
+
+    command(f"experiments replay --trace {EXAMPLE} --start empty --seeds 0 --out {tmp_path}/empty")
+    (from_empty,) = json.loads((tmp_path / "empty/results.json").read_text())["loads"]
+    assert "a limit that needs moves" in from_empty["verdict"] and "safe_drains" not in from_empty
 
     suite = {"title": "shop", "version": 1, "share": "1%", "seeds": 2, "policies": policies.split(",")}
     suite["cases"] = {"shop": {"options": {"trace": f"kube-history:{EXAMPLE}", "start": "empty"}}}

@@ -15,11 +15,11 @@ pub(crate) fn patched(mut object: Value, patch: &Value) -> Value {
     object
 }
 
-fn node(name: &str, cores: u32) -> Value {
+pub(crate) fn node(name: &str, cores: u32) -> Value {
     json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": {"allocatable": {"cpu": cores, "memory": "8Gi", "pods": 110}}})
 }
 
-fn pod_spec(cores: u32) -> Value {
+pub(crate) fn pod_spec(cores: u32) -> Value {
     json!({"containers": [{"name": "main", "resources": {"requests": {"cpu": cores}}}]})
 }
 
@@ -27,7 +27,7 @@ fn owned_by(api_version: &str, kind: &str) -> Value {
     json!({"metadata": {"ownerReferences": [{"apiVersion": api_version, "kind": kind, "name": "app", "uid": "u", "controller": true}]}})
 }
 
-fn pod(name: &str, node: &str, cores: u32) -> Value {
+pub(crate) fn pod(name: &str, node: &str, cores: u32) -> Value {
     let spec = patched(pod_spec(cores), &json!({"nodeName": node}));
     patched(
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}),
@@ -39,14 +39,14 @@ fn annotated(key: &str, value: &str) -> Value {
     json!({"metadata": {"annotations": {key: value}}})
 }
 
-fn protected_node(name: &str, cores: u32) -> Value {
+pub(crate) fn protected_node(name: &str, cores: u32) -> Value {
     patched(
         node(name, cores),
         &annotated("cluster-autoscaler.kubernetes.io/scale-down-disabled", "true"),
     )
 }
 
-fn advice(objects: &[Value], options: &[&str]) -> Value {
+pub(crate) fn advice(objects: &[Value], options: &[&str]) -> Value {
     let dump = File::of(&json!(objects).to_string());
     let output = run(&[&["removable", "--manifests", dump.path(), "--json"], options].concat());
     serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
@@ -108,6 +108,40 @@ fn local_data_is_lost_only_with_consent() {
         &[],
         drained,
     );
+}
+
+#[test]
+fn the_loss_of_named_volumes_can_be_accepted_alone() {
+    let volumes = ["istio-data", "workload-socket", "cache"]
+        .map(|name| json!({"name": name, "emptyDir": {}}));
+    let with = |volumes: &[Value], names| {
+        verdict(&json!({"spec": {"volumes": volumes}}), &[], &["--lose-volumes", names])
+    };
+    assert!(
+        with(&volumes[..2], "istio-data,workload-socket").ends_with("--delete-emptydir-data a")
+    );
+    assert!(with(&volumes, "istio-data,workload-socket").contains("its volume \"cache\" (see"));
+    assert!(
+        with(&volumes, "istio-data").contains("its volumes \"workload-socket\", \"cache\" (see")
+    );
+}
+
+#[test]
+fn a_budget_sets_the_pace_unless_it_allows_nothing_or_its_pods_are_not_replaced() {
+    let budget = |allowed: u32| {
+        [
+            json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "all"},
+            "spec": {"selector": {}}, "status": {"disruptionsAllowed": allowed}}),
+        ]
+    };
+    assert_verdict(&json!({}), &budget(1), DRAINED);
+    assert_verdict(&json!({}), &budget(0), "allows no eviction");
+
+    let bare = json!({"metadata": {"ownerReferences": []}});
+    assert!(
+        verdict(&bare, &budget(1), &["--force"]).contains("would exceed its disruption budget")
+    );
+    assert!(verdict(&bare, &budget(2), &["--force"]).ends_with("--force a"));
 }
 
 #[test]
@@ -175,7 +209,7 @@ fn a_drain_is_safe_only_if_the_clusters_scheduler_finds_room_in_every_order() {
     assert_eq!([&spreading["removable"], &spreading["safe_to_drain"]], [&json!(["a"]), &json!([])]);
     assert_eq!(
         spreading["needs_steering"],
-        json!([{"node": "a", "stranded_pod": "default/large", "was_pending": false}])
+        json!([{"node": "a", "stranded_pod": "default/large", "was_pending": false, "hanging_rollout": null, "after_loss_of": null}])
     );
 
     let packing = advice(&objects, &["--cluster-scheduler", "best-fit"]);
@@ -186,6 +220,20 @@ fn a_drain_is_safe_only_if_the_clusters_scheduler_finds_room_in_every_order() {
 fn a_nodes_name_stays_text_in_the_commands() {
     let advice = advice(&[node("-a;$b", 4), protected_node("b", 4), pod("one", "b", 1)], &[]);
     assert_eq!(advice["drain_commands"][0], "kubectl cordon -- '-a;$b'");
+    let script = advice["drain_script"].as_str().unwrap();
+    assert_eq!(script.matches("-a;$b").count(), script.matches("-a;$b'").count(), "{script}");
+    assert!(script.contains("kubectl uncordon -- '-a;$b';"), "{script}");
+}
+
+#[test]
+fn a_stopped_drain_does_not_open_a_node_that_was_cordoned_before() {
+    let cordoned = patched(node("c", 4), &json!({"spec": {"unschedulable": true}}));
+    let advice = advice(&[node("a", 4), protected_node("b", 4), cordoned, pod("one", "a", 1)], &[]);
+    let script = advice["drain_script"].as_str().unwrap();
+    assert!(
+        script.contains("kubectl cordon c a ") && script.contains("kubectl uncordon a;"),
+        "{script}"
+    );
 }
 
 #[test]
@@ -213,7 +261,7 @@ fn the_drains_that_failed_on_a_real_cluster_are_not_advised() {
 }
 
 /// Returns the rule to stay off the nodes, or out of the zones, of an app's pods.
-fn apart_from(app: &str, topology_key: &str) -> Value {
+pub(crate) fn apart_from(app: &str, topology_key: &str) -> Value {
     let term = json!({"topologyKey": topology_key, "labelSelector": {"matchLabels": {"app": app}}});
     json!({"spec": {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}})
 }

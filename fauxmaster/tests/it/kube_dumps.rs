@@ -380,7 +380,9 @@ fn removable_keeps_to_disruption_budgets_and_bare_pods() {
         json(&[&["removable", "--manifests", dump.path(), "--json"], options].concat())
     };
     assert_eq!(plan(four_nodes(2, true), &[])["removable"], json!(["d", "a", "b"]));
-    let limited = plan(four_nodes(1, true), &[]);
+    assert_eq!(plan(four_nodes(1, true), &[])["removable"], json!(["d", "a", "b"]));
+    assert_eq!(plan(four_nodes(0, true), &[])["removable"], json!(["d"]));
+    let limited = plan(four_nodes(1, false), &["--force"]);
     assert_eq!(
         limited["moves"],
         json!([{"pod": "default/on-a", "frees": "a", "from": "a", "to": "c"}])

@@ -19,6 +19,7 @@ mod gpu_types;
 mod invariants;
 mod kept_inputs;
 mod kube;
+mod kube_aftermath;
 #[cfg(feature = "kube-binary")]
 mod kube_binary;
 mod kube_drains;

@@ -124,6 +124,65 @@ fn the_advice_depends_on_the_scheduler_and_never_beats_keeping_a_running_cluster
     assert_eq!(run(&waiting, limited, "--headroom node").status.code(), Some(1));
 }
 
+/// Returns a Deployment with the default strategy, whose three pods of one core run on different hosts, and these pods.
+fn apart_on(homes: [&str; 3]) -> Vec<Value> {
+    let term = json!({"topologyKey": HOST, "labelSelector": {"matchLabels": {"app": "web"}}});
+    let rules = json!({"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}});
+    let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-1", "uid": "u", "controller": true});
+    let mut objects = vec![deployment("web", 3, 1.0, rules.clone())];
+    for home in homes {
+        let mut replica = pod(&format!("web-{home}"), home, 1.0);
+        replica["metadata"]["labels"] = json!({"app": "web", "pod-template-hash": "1"});
+        replica["metadata"]["ownerReferences"] = json!([owner]);
+        replica["spec"]["affinity"] = rules["affinity"].clone();
+        objects.push(replica);
+    }
+    objects
+}
+
+#[test]
+fn the_advised_mix_has_room_for_each_rollout_that_works_now() {
+    let cluster = |names: &str| {
+        [Vec::from_iter(names.split(' ').map(node)), apart_on(["a1", "a2", "a3"])].concat()
+    };
+    assert_eq!(costs(&report(&cluster("a1 a2 a3 a4 a5"), ONE_TYPE, "")), json!([3.0, 4.0]));
+    assert_eq!(costs(&report(&cluster("a1 a2 a3"), ONE_TYPE, "")), json!([3.0, 3.0]));
+
+    let limited = report(&cluster("a1 a2 a3 a4"), "type,cpu,ram,price,max usual,4,16Gi,1,3", "");
+    assert_eq!(limited["hanging_rollout"], "Deployment/default/web", "{limited}");
+}
+
+#[test]
+fn repack_moves_at_the_pace_of_a_budget_and_keeps_room_for_rollouts() {
+    let repack = |objects: &[Value]| -> Value {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("cluster.yaml"), json!(objects).to_string()).unwrap();
+        let line = "optimizer repack --manifests cluster.yaml --max-moves 9 --budget 5steps --json";
+        let output = command(line).current_dir(&folder).output().unwrap();
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+    };
+    let names = ["a1", "a2", "a3", "a4"];
+    let replica = |home: &str| {
+        let mut replica = pod(&format!("other-{home}"), home, 1.0);
+        replica["metadata"]["ownerReferences"] = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "other", "uid": "u", "controller": true}]);
+        replica
+    };
+    for (allowed, count) in [(1, 3), (0, 0)] {
+        let budget = json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "all"},
+            "spec": {"selector": {}}, "status": {"disruptionsAllowed": allowed}});
+        let found = repack(&[&names.map(node)[..], &names.map(replica), &[budget]].concat());
+        assert_eq!(found["safe_to_drain"].as_array().unwrap().len(), count, "{found}");
+    }
+
+    let found =
+        repack(&[&names.map(node)[..], &apart_on(["a1", "a2", "a3"]), &[replica("a4")]].concat());
+    assert_eq!([&found["moves"], &found["safe_to_drain"]], [&json!([]); 2], "{found}");
+    assert!(
+        found["kept"][0][1].as_str().unwrap().contains("rollout of Deployment/default/web"),
+        "{found}"
+    );
+}
+
 #[test]
 fn headroom_leaves_room_for_a_lost_node_or_zone() {
     let cluster = |rules| [node("a"), node("b"), node("c"), deployment("web", 4, 4.0, rules)];
