@@ -116,7 +116,7 @@ fn after_drains(drains: &[FinalDrain]) -> Option<String> {
         format!("{nodes_after_drain} under {policy} (which uses {nodes_in_use} by then)")
     };
     Some(format!(
-        "Of the {} nodes at the end of the recording, a safe drain would leave {}.",
+        "Of the {} nodes at the end of the recording, a safe drain would leave {}. A difference of one node may be chance.",
         drains.first()?.nodes,
         Vec::from_iter(drains.iter().map(of_policy)).join(", ")
     ))

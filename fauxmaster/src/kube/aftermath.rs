@@ -32,6 +32,7 @@ pub struct Testbed {
     pub(super) options: PassOptions<'static>,
     pub(super) headroom: Vec<Headroom>,
     pub(super) seed: u64,
+    known_weak_spots: WeakSpots,
 }
 
 impl Testbed {
@@ -41,7 +42,8 @@ impl Testbed {
         let mut cell = for_draining(cell);
         let rollouts = add_next_revisions(&mut cell);
         let options = PackOptions::new(scheduler.clone(), seed).pass(seed);
-        Self { cell, rollouts, options, headroom: headroom.to_vec(), seed }
+        let known_weak_spots = WeakSpots::of_unmodelled(&cell, &rollouts, headroom);
+        Self { cell, rollouts, options, headroom: headroom.to_vec(), seed, known_weak_spots }
     }
 
     /// Returns the rollouts of the cluster, for checks on other nodes than its own.
@@ -107,6 +109,8 @@ pub struct Aftermath<'a> {
     /// The weak spots of the states that passed since the last [`Aftermath::enter`].
     pub(super) weak_spots: WeakSpots,
     rollouts: Rollouts<'a>,
+    /// The most CPU and the most memory that a pod of a rollout requests.
+    largest_new_pod: [i64; 2],
     random: ChaCha8Rng,
 }
 
@@ -120,6 +124,10 @@ impl<'a> Aftermath<'a> {
             testbed.rollouts.iter().flat_map(Rollout::new_pods).collect();
         let mut unplaced = waiting(&recorded);
         unplaced.retain(|pod| !future.contains(pod));
+
+        let largest_new_pod = [0, 1].map(|resource| {
+            future.iter().map(|&&pod| recorded.charged(pod)[resource]).max().unwrap_or(0)
+        });
 
         let mut session = Session::new(recorded.clone(), options);
         for placed in session.plan(&unplaced) {
@@ -135,6 +143,7 @@ impl<'a> Aftermath<'a> {
             weak_spots: WeakSpots::default(),
             rollouts: Rollouts::new(&testbed.rollouts, start.clone(), *seed),
             start,
+            largest_new_pod,
             random: generator(*seed, Purpose::Search, 0),
         }
     }
@@ -168,7 +177,11 @@ impl<'a> Aftermath<'a> {
                 self.session.put(pod, place.row, Some(place.gpu_devices), 0);
             }
         }
-        self.weak_spots = WeakSpots::default();
+        self.weak_spots = if drained.is_empty() {
+            WeakSpots::default()
+        } else {
+            self.testbed.known_weak_spots.clone()
+        };
     }
 
     /// Checks the session's state once, and leaves that state as it is.
@@ -200,6 +213,7 @@ impl<'a> Aftermath<'a> {
     }
 
     /// Returns the drained node that should stay for a pod. That is one of those that `stay` already, or else the roomiest one.
+    /// An empty node comes after the nodes that have room for any rollout besides their own pods, whose evictions are then saved.
     fn refuge(
         &self,
         draft: &mut Draft<'_>,
@@ -209,9 +223,18 @@ impl<'a> Aftermath<'a> {
     ) -> Option<usize> {
         let room =
             |row: usize| self.start.free_fractions(row).into_iter().flatten().fold(1.0, f64::min);
+        let saves_evictions = |row: usize| {
+            !movers(&self.start, row).is_empty()
+                && self
+                    .start
+                    .free(row)
+                    .iter()
+                    .zip(self.largest_new_pod)
+                    .all(|(&free, asked)| free >= asked)
+        };
         let mut rows = drained.to_vec();
         rows.sort_by_cached_key(|&row| {
-            (!stay.contains(&row), Reverse(room(row).max(0.0).to_bits()))
+            Reverse((stay.contains(&row), saves_evictions(row), room(row).max(0.0).to_bits()))
         });
         rows.into_iter().find(|&row| {
             draft.set_open(row, true);

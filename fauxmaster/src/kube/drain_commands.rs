@@ -13,20 +13,32 @@ use super::scale_down::ScaleDown;
 
 /// The shell functions of a script.
 ///
-/// `move SELECTOR COMMAND...` runs a command that evicts the selected pods. It then waits until their controllers have as many
-/// running or ready pods as before. The pods are read when the script runs, because an autoscaler may have changed their
-/// number since the dump. A pod that has succeeded in the meantime needs no replacement, and a terminating pod matches no line.
+/// `drain_step SELECTOR COMMAND...` runs a command that evicts the selected pods. It then waits until each of their controllers
+/// has as many running pods and as many ready pods as before. The pods are read when the script runs, because an autoscaler
+/// may have changed their number since the dump. A pod that succeeds needs no replacement.
+///
+/// A line of `drain_pods` begins with its weight in these counts: 0 for a pod to evict, 1 for a pod before the step, and -1 for
+/// a pod after it. The names have a prefix, because an alias with the name of a function would break the paste.
 const FUNCTIONS: &str = r#"seconds=${DRAIN_SECONDS:-600}
-pods() {
-  kubectl get pods -A "$@" -o 'jsonpath={range .items[*]}{.metadata.ownerReferences[0].kind}:{.metadata.ownerReferences[0].uid} {.metadata.deletionTimestamp}{.status.phase} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}'
+[ "$seconds" -gt 0 ] || { echo 'DRAIN_SECONDS is not a number of seconds.' >&2; exit 2; }
+drain_pods() {
+  weight=$1; shift
+  kubectl get pods "$@" -o "jsonpath={range .items[*]}$weight"' {.metadata.namespace} {.metadata.ownerReferences[0].kind}:{.metadata.ownerReferences[0].uid} {.metadata.deletionTimestamp}{.status.phase} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}'
 }
-count() { all=$(pods) && echo "$all" | sed 's/ Succeeded.*/ Running True/' | grep -cF "$moved"; }
-move() {
-  moved=$(pods --field-selector "$1") && shift || return
-  moved=$(echo "$moved" | sed -En 's/ False$//; /^(DaemonSet|Node)?:/d; / Running/p')
-  [ -n "$moved" ] || { "$@"; return; }
-  before=$(count) && "$@" && deadline=$(($(date +%s) + seconds)) || return
-  until now=$(count) && [ "$now" -ge "$before" ]; do
+drain_siblings() {
+  for namespace in $(echo "$moved" | awk '{ print $2 }' | sort -u); do drain_pods "$1" -n "$namespace" || return; done
+}
+drain_is_replaced() {
+  { echo "$moved"; echo "$before"; drain_siblings -1; } | awk '
+    $1 == 0 && $3 !~ /^(DaemonSet:|Node:|:)/ { is_moved[$3] = 1 }
+    is_moved[$3] && ($4 == "Succeeded" || $4 == "Running") { missing[$3 " running"] += $1 }
+    is_moved[$3] && ($4 == "Succeeded" || $4 == "Running" && $5 == "True") { missing[$3 " ready"] += $1 }
+    END { for (count in missing) if (missing[count] > 0) exit 1 }'
+}
+drain_step() {
+  moved=$(drain_pods 0 -A --field-selector "$1") && before=$(drain_siblings 1) && shift && "$@" || return
+  deadline=$(($(date +%s) + seconds))
+  until drain_is_replaced; do
     [ "$(date +%s)" -lt "$deadline" ] && sleep 2 || { echo 'A replacement is not ready.' >&2; return 1; }
   done
 }"#;
@@ -113,9 +125,11 @@ impl Drain<'_> {
         };
 
         let mut lines = Vec::from_iter(FUNCTIONS.lines().map(str::to_owned));
-        lines.push(format!("stop() {{ {uncordon}echo 'The drain was stopped.' >&2; exit 1; }}"));
-        lines.push("trap stop HUP INT TERM".to_owned());
-        lines.push(format!("{} || stop", self.on_nodes("cordon", &self.rows)));
+        lines.push(format!(
+            "drain_stop() {{ {uncordon}echo 'The drain was stopped.' >&2; exit 1; }}"
+        ));
+        lines.push("trap drain_stop HUP INT TERM".to_owned());
+        lines.push(format!("{} || drain_stop", self.on_nodes("cordon", &self.rows)));
         for step in &self.steps {
             let (selector, command) = match step {
                 Step::Drain { row } => (
@@ -124,12 +138,12 @@ impl Drain<'_> {
                 ),
                 Step::Evict { namespace, name } => {
                     let calls = [evict(namespace, name), wait_for_end(namespace, name)];
-                    lines.push(format!("evict() {{ {}; }}", calls.join(" && ")));
+                    lines.push(format!("drain_evict() {{ {}; }}", calls.join(" && ")));
                     let selector = format!("metadata.namespace={namespace},metadata.name={name}");
-                    (selector, "evict".to_owned())
+                    (selector, "drain_evict".to_owned())
                 }
             };
-            lines.push(format!("move {} {command} || stop", quoted(&[&selector])));
+            lines.push(format!("drain_step {} {command} || drain_stop", quoted(&[&selector])));
         }
         format!("(\n  {}\n)", lines.join("\n  "))
     }

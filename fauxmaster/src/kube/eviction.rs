@@ -29,6 +29,19 @@ pub struct Consent {
     pub lose_volumes: Vec<String>,
 }
 
+impl Consent {
+    /// Returns a warning for each name in `--lose-volumes` that no local volume of a cluster has.
+    #[must_use]
+    pub fn warnings(&self, cell: &Cell) -> Vec<String> {
+        let pods = || cell.kube.iter().flat_map(|kube| kube.live.pods.values());
+        let is_unused =
+            |name: &&String| !pods().any(|pod| pod.eviction.local_volumes.contains(name));
+        let warn =
+            |name| format!("--lose-volumes: no pod would lose data in a volume called {name:?}");
+        self.lose_volumes.iter().filter(is_unused).map(warn).collect()
+    }
+}
+
 /// Returns how many evictions each disruption budget allows in a whole drain.
 ///
 /// A budget that allows one eviction now allows the next one when the replacement is ready, so it only sets the pace. That

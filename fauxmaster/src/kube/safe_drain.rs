@@ -149,11 +149,7 @@ impl SafeDrain {
         }
         if !self.safe_to_drain.is_empty() {
             text += &format!("\n    {}", self.safe_to_drain.join(" "));
-            text += "\nevery Deployment that can roll out now can do so afterwards";
-            text.extend(
-                Headroom::in_words(&self.headroom)
-                    .map(|lost| format!(", and there is room for losing {lost}")),
-            );
+            text += &self.after_drain.assurances(&self.headroom);
         }
         text += &self.after_drain.text("may end", &self.headroom);
         let (for_pending, steered): (Vec<_>, Vec<_>) =

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use cell::TaskId;
+use cell::{Cell, TaskId};
 use scheduler::Snapshot;
 use serde::Serialize;
 
 use super::headroom::{Headroom, zone_of};
+use super::rollouts::Rollout;
+use super::shown_name;
 
 /// The text names so many of each kind, and JSON has all.
 const NAME_COUNT_MAX: usize = 10;
@@ -19,9 +21,42 @@ pub(crate) struct WeakSpots {
     zones_given_up: BTreeSet<String>,
     /// The pods that a failure under `--headroom` leaves pending, whichever nodes stay.
     pub(super) exposed_pods: BTreeSet<String>,
+    /// The Deployments with a pod that is not modelled.
+    unchecked_rollouts: BTreeSet<String>,
 }
 
 impl WeakSpots {
+    /// Returns the weak spots that every drain of a cluster has, because nobody knows which nodes could run some pods.
+    pub(super) fn of_unmodelled(cell: &Cell, rollouts: &[Rollout], headroom: &[Headroom]) -> Self {
+        let pods = &cell.kube.as_deref().expect("it is a cluster").live.pods;
+        let is_unmodelled = |pod: &TaskId| {
+            !cell.is_tied(*pod)
+                && pods
+                    .get(pod)
+                    .is_some_and(|pod| !pod.is_daemon && pod.eviction.unmodelled.is_some())
+        };
+        let unchecked =
+            rollouts.iter().filter(|rollout| rollout.old_pods.iter().any(is_unmodelled));
+        let exposed = pods.keys().filter(|pod| !headroom.is_empty() && is_unmodelled(pod));
+        Self {
+            unchecked_rollouts: unchecked.map(|rollout| rollout.name.clone()).collect(),
+            exposed_pods: exposed.map(|&pod| shown_name(cell, pod)).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the lines that say what still works after the drain, with a line break before each.
+    pub(super) fn assurances(&self, headroom: &[Headroom]) -> String {
+        let mut text = String::new();
+        if self.unchecked_rollouts.is_empty() {
+            text += "\nevery Deployment that can roll out now can do so afterwards";
+        }
+        if let Some(lost) = Headroom::in_words(headroom).filter(|_| self.exposed_pods.is_empty()) {
+            text += &format!("\nall pods find room after losing {lost}");
+        }
+        text
+    }
+
     /// Adds the weak spots of one outcome of a drain, in which the drained nodes are closed.
     pub(super) fn add(&mut self, before: &Snapshot<'_>, after: &Snapshot<'_>) {
         let kube = before.cell().kube.as_deref().expect("it is a cluster");
@@ -54,6 +89,11 @@ impl WeakSpots {
         if !self.services_on_one_node.is_empty() {
             let services = listed(&self.services_on_one_node);
             text += &format!("\nservices that {end} on one node: {services}");
+        }
+        if !self.unchecked_rollouts.is_empty() {
+            let names = listed(&self.unchecked_rollouts);
+            text +=
+                &format!("\nrollouts that may hang, because their pods are not modelled: {names}");
         }
         if let Some(lost) = Headroom::in_words(headroom)
             && !self.exposed_pods.is_empty()

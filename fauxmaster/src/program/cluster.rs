@@ -150,6 +150,13 @@ pub(super) fn removable(
         ReadOptions { lenient: cluster.lenient },
     )?;
     count_csi_nodes_as_read(&mut trace.doctor);
+    if !cluster.quiet {
+        drain
+            .consent
+            .warnings(&trace.cell)
+            .iter()
+            .for_each(|warning| terminal::note(NAME, warning));
+    }
     let (placer, bar) = (cluster.policy(policy, &trace)?, interrupt::spinner("draining")?);
     let scheduler = drain.scheduler.policy(&trace.cell, &placer)?;
     user_files::check_outputs(moves)?;

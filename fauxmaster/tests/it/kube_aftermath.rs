@@ -75,6 +75,67 @@ fn a_node_stays_if_the_extra_pod_of_a_rollout_needs_it() {
 }
 
 #[test]
+fn the_next_pods_get_what_admission_has_added_to_the_present_ones() {
+    let plain = json!({});
+    let admitted = |mut objects: Vec<Value>, patch: &Value| {
+        objects[1..].iter_mut().for_each(|pod| *pod = patched(pod.take(), patch));
+        objects
+    };
+    // With a sidecar, each pod fills a node.
+    let with_sidecar =
+        admitted(deployment("web", "a b", 2, &plain, &plain), &json!({"spec": pod_spec(3)}));
+    assert_eq!(freed(&advice(&[nodes("a b c", 5), with_sidecar].concat(), &[])), [0, 0]);
+
+    let taint = json!({"spec": {"taints": [{"key": "gpu", "effect": "NoSchedule"}]}});
+    let tainted = Vec::from_iter(nodes("a b c", 4).into_iter().map(|node| patched(node, &taint)));
+    let toleration = json!({"spec": {"tolerations": [{"key": "gpu", "operator": "Exists"}]}});
+    let tolerant = admitted(deployment("web", "a", 3, &plain, &plain), &toleration);
+    assert_eq!(freed(&advice(&[tainted, tolerant].concat(), &[])), [1, 1]);
+}
+
+#[test]
+fn a_deployment_that_is_not_in_the_dump_has_the_default_strategy() {
+    let pods = deployment("web", "a b", 2, &json!({}), &json!({})).split_off(1);
+    assert_eq!(freed(&advice(&[nodes("a b c", 4), pods.clone()].concat(), &[])), [1, 1]);
+    let stacked = advice(&[nodes("a b c", 6), pods].concat(), &[]);
+    assert_eq!(
+        stacked["after_drain"]["services_on_one_node"],
+        json!(["ReplicaSet/default/web-old"])
+    );
+}
+
+#[test]
+fn an_empty_node_goes_before_one_whose_pods_would_have_to_move() {
+    let web = deployment("web", "a b", 2, &json!({}), &json!({}));
+    let advice = advice(&[nodes("a b c", 4), web].concat(), &[]);
+    assert_eq!([&advice["safe_to_drain"], &advice["moves"]], [&json!(["c"]), &json!([])]);
+}
+
+#[test]
+fn nothing_is_promised_for_pods_that_are_not_modelled() {
+    let claim = json!({"spec": {"resourceClaims": [{"name": "gpu"}]}});
+    let objects = [nodes("a b c", 4), deployment("web", "a", 1, &claim, &json!({}))].concat();
+    let dump = File::of(&json!(objects).to_string());
+    let output = run(&[
+        "removable",
+        "--manifests",
+        dump.path(),
+        "--headroom",
+        "node",
+        "--lose-volumes",
+        "typo",
+    ]);
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        text.contains("not modelled: Deployment/default/web")
+            && text.contains("may strand default/web-0"),
+        "{text}"
+    );
+    assert!(!text.contains("every Deployment") && !text.contains("all pods find room"), "{text}");
+    assert!(String::from_utf8(output.stderr).unwrap().contains("a volume called \"typo\""));
+}
+
+#[test]
 fn a_rollout_that_hangs_already_keeps_no_node() {
     let mut in_zone_a = apart_from("web", HOST);
     in_zone_a["spec"]["nodeSelector"] = json!({ZONE: "a"});

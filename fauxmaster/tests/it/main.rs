@@ -22,6 +22,7 @@ mod kube;
 mod kube_aftermath;
 #[cfg(feature = "kube-binary")]
 mod kube_binary;
+mod kube_drain_scripts;
 mod kube_drains;
 mod kube_dumps;
 mod kube_history;

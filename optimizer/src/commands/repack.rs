@@ -144,6 +144,11 @@ pub(crate) fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
     count_csi_nodes_as_read(&mut trace.doctor);
     if !args.trace.quiet {
         fauxmaster::notes::tell(NAME, &trace, &[], fauxmaster::Start::Empty);
+        args.drain
+            .consent
+            .warnings(&trace.cell)
+            .iter()
+            .for_each(|warning| terminal::note(NAME, warning));
     }
     let scheduler = args.drain.scheduler.policy(&trace.cell, &options.pack.policy)?;
     let consent = &args.drain.consent;

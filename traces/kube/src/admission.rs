@@ -77,3 +77,17 @@ impl RuntimeClass {
         }
     }
 }
+
+/// Raises a pod's requests to at least these amounts, by adding to its overhead.
+pub(super) fn grow_to(pod: &mut Pod, wanted: &Amounts) {
+    let (held, overhead) = (pod.requests(), &mut pod.overhead);
+    let growth =
+        |wanted: Option<i64>, held: Option<i64>| (wanted.unwrap_or(0) - held.unwrap_or(0)).max(0);
+    *overhead.cpu.get_or_insert(0) += growth(wanted.cpu, held.cpu);
+    *overhead.memory.get_or_insert(0) += growth(wanted.memory, held.memory);
+    *overhead.ephemeral.get_or_insert(0) += growth(wanted.ephemeral, held.ephemeral);
+    for (name, &amount) in &wanted.scalar {
+        *overhead.scalar.entry(name.clone()).or_default() +=
+            growth(Some(amount), held.scalar.get(name).copied());
+    }
+}

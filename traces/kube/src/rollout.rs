@@ -1,9 +1,11 @@
 //! Reads how a Deployment rolls out its next revision.
 
 use cell::internal::{PodCount, RolloutPace};
+use cell::kube::Pod;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
+use super::admission::grow_to;
 use super::objects::Reading;
 use super::owners::TEMPLATE_HASH;
 use super::pod::{Template, template};
@@ -41,6 +43,39 @@ impl NextRevision {
         let bounds = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
         Some(Self { pace: pace(bounds, replicas), template })
     }
+}
+
+/// Gives the pod of a template what admission has added to a live pod of the same Deployment, and will add again: the
+/// requests of sidecars, default requests, tolerations, and rules about nodes.
+pub(super) fn add_admission(pod: &mut Pod, live: &Pod) {
+    grow_to(pod, &live.requests());
+    for toleration in &live.tolerations {
+        if !pod.tolerations.contains(toleration) {
+            pod.tolerations.push(toleration.clone());
+        }
+    }
+    for (key, value) in &live.node_selector {
+        pod.node_selector.entry(key.clone()).or_insert_with(|| value.clone());
+    }
+    if pod.node_affinity.required.is_none() {
+        pod.node_affinity.required.clone_from(&live.node_affinity.required);
+    }
+}
+
+/// Turns a live pod into one of the next revision. Returns `None` if the pod has no label for its revision.
+pub(super) fn of_next_revision(mut pod: Pod) -> Option<Pod> {
+    *pod.labels.get_mut(TEMPLATE_HASH)? = NEXT_HASH.to_owned();
+    // The API server has added the label to the selectors of rules with `matchLabelKeys`.
+    let terms = pod.affinity.required.iter_mut().chain(&mut pod.anti_affinity.required);
+    let of_spread = pod.spread.iter_mut().map(|spread| &mut spread.selector);
+    for selector in terms.map(|term| &mut term.selector).chain(of_spread).flatten() {
+        for requirement in &mut selector.0 {
+            if requirement.key == TEMPLATE_HASH && !requirement.values.is_empty() {
+                requirement.values = vec![NEXT_HASH.to_owned()];
+            }
+        }
+    }
+    Some(pod)
 }
 
 fn pace(bounds: Option<&apps::RollingUpdateDeployment>, replicas: u32) -> RolloutPace {

@@ -121,6 +121,7 @@ pub(super) fn assemble(
         examiner,
         findings,
         unmodelled: UnmodelledPods::default(),
+        services_of_replicas: BTreeMap::new(),
     };
     let mut pods_of: Vec<Vec<&LivePod>> = dump.controllers.iter().map(|_| Vec::new()).collect();
     let mut gated_of = vec![0_u32; dump.controllers.len()];
@@ -189,6 +190,8 @@ struct Assembly<'d, 'e> {
     examiner: &'e mut Examiner,
     findings: GroupedFindings,
     unmodelled: UnmodelledPods,
+    /// For each controller that only its pods name, its position among the cell's services.
+    services_of_replicas: BTreeMap<String, usize>,
 }
 
 impl<'d> Assembly<'d, '_> {
@@ -251,7 +254,7 @@ impl<'d> Assembly<'d, '_> {
         };
         let first_job = self.cell.jobs.len();
         self.push(origin, name, grouped_by_request(pod, template, tasks), false)?;
-        self.list_service(controller, first_job);
+        self.list_service(controller, pods, first_job);
         Ok(())
     }
 
@@ -275,7 +278,9 @@ impl<'d> Assembly<'d, '_> {
                 vec![Toleration { operator: TolerationOperator::Exists, ..Toleration::default() }];
         }
         let group = AlikeTasks { pod, template, tasks: vec![(0, Some(live))], is_changed: false };
-        self.push(&live.origin, live.origin.identity.path(), vec![group], live.is_mirror)
+        self.push(&live.origin, live.origin.identity.path(), vec![group], live.is_mirror)?;
+        self.list_replica(live);
+        Ok(())
     }
 
     /// Returns a template's pod with everything that admission adds.

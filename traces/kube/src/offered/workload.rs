@@ -10,6 +10,7 @@ use cell::{Bytes, Cell, GPU_DEVICE, GpuRequest, JobId, MilliCpu};
 use super::Offering;
 use super::daemons::{home, is_daemon};
 use super::pools::{ARCH, OS, SPOT_LABELS};
+use crate::admission::grow_to;
 use crate::daemon::may_run;
 use crate::node::{gpu_count, unsigned};
 
@@ -46,17 +47,7 @@ impl Offering {
         {
             let Some(wanted) = &pod.eviction.larger_request else { continue };
             let mut spec = live.specs[pod.spec].clone();
-            let (held, overhead) = (spec.pod.requests(), &mut spec.pod.overhead);
-            let growth = |wanted: Option<i64>, held: Option<i64>| {
-                (wanted.unwrap_or(0) - held.unwrap_or(0)).max(0)
-            };
-            *overhead.cpu.get_or_insert(0) += growth(wanted.cpu, held.cpu);
-            *overhead.memory.get_or_insert(0) += growth(wanted.memory, held.memory);
-            *overhead.ephemeral.get_or_insert(0) += growth(wanted.ephemeral, held.ephemeral);
-            for (name, &amount) in &wanted.scalar {
-                *overhead.scalar.entry(name.clone()).or_default() +=
-                    growth(Some(amount), held.scalar.get(name).copied());
-            }
+            grow_to(&mut spec.pod, wanted);
             let grown = spec.pod.requests();
             let limit = &mut cell.jobs[task.job.index()].tasks[task.position as usize].limit;
             limit.cpu = MilliCpu(unsigned(grown.cpu));
