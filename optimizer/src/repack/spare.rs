@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use cell::Cell;
 use fauxmaster::internal::{Aftermath, ClusterSchedulerArgs, Need, Testbed};
 use optimizer_search::repack::board::Board;
-use optimizer_search::repack::empty::{Group, replay};
+use optimizer_search::repack::empty::{self, Group, candidates, replay};
 use optimizer_search::repack::{Goal, Scope, blocked};
 
 use super::{RepackOptions, Start};
@@ -61,20 +61,39 @@ impl<'t> Sparing<'t> {
 
     fn spare(&mut self, board: &mut Board<'_>, plan: &[Group]) -> Vec<Group> {
         let mut groups = replay(board, plan, &[]);
-        while let Some(aftermath) = &mut self.aftermath {
-            let mut drained = Vec::from_iter(groups.iter().map(|group| group.row));
-            let is_free = |row: &usize| !board.is_in_use(*row) && !self.spared.contains_key(row);
-            let others = self.asked.iter().filter(|row| is_free(row) && !drained.contains(row));
-            drained.splice(..0, Vec::from_iter(others.copied()));
-            let Some(Need { rows, shortage }) = aftermath.check_plan(board.snapshot(), &drained)
-            else {
-                break;
-            };
+        while let Some(Need { rows, shortage }) = self.check(board, &groups) {
             let back = (0..groups.len()).filter(|&position| rows.contains(&groups[position].row));
             groups = replay(board, &groups, &Vec::from_iter(back));
             self.spared.extend(rows.into_iter().map(|row| (row, shortage.reason())));
         }
+        if self.spared.is_empty() {
+            return groups;
+        }
+
+        // Other nodes may now go in the place of the spared ones.
+        for candidate @ (_, row) in candidates(board) {
+            if self.spared.contains_key(&row) {
+                continue;
+            }
+            let Some(group) = empty::greedy(board, &[candidate]).pop() else { continue };
+            groups.push(group);
+            if let Some(need) = self.check(board, &groups) {
+                groups = replay(board, &groups, &[groups.len() - 1]);
+                self.spared.insert(row, need.shortage.reason());
+            }
+        }
         groups
+    }
+
+    /// Checks the cluster without the nodes that a plan empties, and without the asked nodes that were empty already.
+    fn check(&mut self, board: &Board<'_>, groups: &[Group]) -> Option<Need> {
+        let emptied = Vec::from_iter(groups.iter().map(|group| group.row));
+        let mut drained = self.asked.clone();
+        drained.retain(|row| {
+            !board.is_in_use(*row) && !self.spared.contains_key(row) && !emptied.contains(row)
+        });
+        drained.extend(emptied);
+        self.aftermath.as_mut()?.check_plan(board.snapshot(), &drained)
     }
 
     /// Counts what the plan has not reached, by the constraint in its way.

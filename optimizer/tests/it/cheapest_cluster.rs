@@ -94,11 +94,9 @@ fn the_reported_clusters_get_their_right_costs() {
 fn the_advice_depends_on_the_scheduler_and_never_beats_keeping_a_running_cluster() {
     // A scheduler that spreads puts the small pods on two nodes, and then needs a third one.
     let nodes = [node("a1"), node("a2")];
-    let waiting = [
-        &nodes[..],
-        &[deployment("small", 2, 2.0, json!({})), deployment("large", 1, 4.0, json!({}))],
-    ]
-    .concat();
+    let mut small = deployment("small", 2, 2.0, json!({}));
+    small["spec"]["strategy"] = json!({"type": "Recreate"});
+    let waiting = [&nodes[..], &[small, deployment("large", 1, 4.0, json!({}))]].concat();
     let spreading = report(&waiting, ONE_TYPE, "");
     assert_eq!(costs(&spreading), json!([2.0, 3.0]));
     assert_eq!(spreading["advised"]["ratio_to_optimum"], 1.5);
@@ -181,6 +179,7 @@ fn repack_moves_at_the_pace_of_a_budget_and_keeps_room_for_rollouts() {
         found["kept"][0][1].as_str().unwrap().contains("rollout of Deployment/default/web"),
         "{found}"
     );
+    assert_eq!(found["blocked"], json!({"room for the next rollout": 4}));
 }
 
 #[test]
