@@ -17,12 +17,11 @@ use cell::kube::{Requirement, Selector};
 
 use super::dump::{Controller, Dump, Identity, LivePod, Origin};
 use super::kind::Kind;
+use super::rollout::TEMPLATE_HASH;
 
 /// Maximum length of a chain of controllers: a pod, its ReplicaSet, its Deployment, perhaps what
 /// makes the Deployment, and some to spare.
 const OWNERS_MAX: usize = 6;
-/// Label that tells a Deployment's revisions apart.
-pub(super) const TEMPLATE_HASH: &str = "pod-template-hash";
 
 /// The objects of a dump that count for others.
 #[derive(Debug)]

@@ -6,9 +6,11 @@ use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::admission::grow_to;
-use super::objects::Reading;
-use super::owners::TEMPLATE_HASH;
 use super::pod::{Template, template};
+use super::unknown_values::UnknownValues;
+
+/// Label that tells a Deployment's revisions apart.
+pub(super) const TEMPLATE_HASH: &str = "pod-template-hash";
 
 /// A value of the label [`TEMPLATE_HASH`] that no present pod has.
 const NEXT_HASH: &str = "next-revision";
@@ -24,9 +26,10 @@ pub(super) struct NextRevision {
 impl NextRevision {
     /// Returns `None` if the Deployment has no replicas, or stops all its pods before it starts new ones.
     pub(super) fn of(
-        reading: &Reading<'_>,
         spec: &apps::DeploymentSpec,
         replicas: u32,
+        namespace: &str,
+        values: &UnknownValues,
     ) -> Option<Self> {
         let strategy = spec.strategy.as_ref();
         let is_recreated =
@@ -38,8 +41,8 @@ impl NextRevision {
         let mut metadata = spec.template.metadata.clone().unwrap_or_default();
         let labels = metadata.labels.get_or_insert_default();
         labels.insert(TEMPLATE_HASH.to_owned(), NEXT_HASH.to_owned());
-        let (pod, namespace) = (spec.template.spec.as_ref()?, &reading.identity.namespace);
-        let template = template(pod, Some(&metadata), namespace, &reading.values).ok()?;
+        let pod = spec.template.spec.as_ref()?;
+        let template = template(pod, Some(&metadata), namespace, values).ok()?;
         let bounds = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
         Some(Self { pace: pace(bounds, replicas), template })
     }

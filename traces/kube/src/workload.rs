@@ -38,7 +38,9 @@ pub(super) fn deployment(reading: &Reading<'_>) -> Result<Controller, Fault> {
     let spec = of.spec.ok_or_else(no_spec)?;
     let selector = Some(selector(reading, &spec.selector, &spec.template)?);
     let deployment = replicated(reading, &of.metadata, spec.replicas, &spec.template)?;
-    let next_revision = NextRevision::of(reading, &spec, count("replicas", spec.replicas)?);
+    let replicas = count("replicas", spec.replicas)?;
+    let next_revision =
+        NextRevision::of(&spec, replicas, &reading.identity.namespace, &reading.values);
     Ok(Controller { selector, next_revision: next_revision.map(Box::new), ..deployment })
 }
 
