@@ -17,7 +17,7 @@ use super::move_limits::for_draining;
 use super::rollouts::{Hang, Rollout, Rollouts, add_next_revisions, fits};
 use super::shown_name;
 use super::trial::lift;
-use super::weak_spots::{WeakSpots, zones_of_workers};
+use super::weak_spots::{Redundancy, WeakSpots};
 use crate::PackOptions;
 use crate::workload::{Purpose, generator, waiting};
 
@@ -108,6 +108,7 @@ pub struct Aftermath<'a> {
     pub(super) unplaced: Vec<TaskId>,
     /// The weak spots of the states that passed since the last [`Aftermath::enter`].
     pub(super) weak_spots: WeakSpots,
+    redundancy: Redundancy<'a>,
     rollouts: Rollouts<'a>,
     /// The most CPU and the most memory that a pod of a rollout requests.
     largest_new_pod: [i64; 2],
@@ -138,6 +139,7 @@ impl<'a> Aftermath<'a> {
         Self {
             testbed,
             session,
+            redundancy: Redundancy::of(&recorded),
             recorded,
             unplaced,
             weak_spots: WeakSpots::default(),
@@ -150,7 +152,7 @@ impl<'a> Aftermath<'a> {
 
     /// Returns the number of zones with workers.
     pub(crate) fn zone_count(&self) -> usize {
-        zones_of_workers(&self.recorded).len()
+        self.redundancy.zones.len()
     }
 
     /// Checks the end of a plan for the same cluster, which has drained the nodes in these rows.
@@ -208,7 +210,7 @@ impl<'a> Aftermath<'a> {
                 return need;
             }
         }
-        self.weak_spots.add(&self.recorded, self.session.snapshot());
+        self.weak_spots.add(&self.redundancy, self.session.snapshot());
         None
     }
 

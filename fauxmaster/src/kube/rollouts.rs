@@ -10,6 +10,7 @@ use cell::{Cell, Task, TaskId};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
+use scheduler::internal::{Coupling, PodFilters};
 use scheduler::{Draft, Placement, Snapshot};
 
 use super::trial::TRIAL_COUNT_MAX;
@@ -29,6 +30,27 @@ pub struct Rollout {
 impl Rollout {
     pub(super) fn new_pods(&self) -> &[TaskId] {
         &self.new_pods
+    }
+
+    /// Whether the rollout finishes in any order, because a new pod could take the place of each old one. This is true of
+    /// most Deployments, and much quicker to find out than to play their rollouts.
+    fn finishes_surely(&self, draft: &mut Draft<'_>, random: &mut ChaCha8Rng) -> bool {
+        let new_pod = self.new_pods[0];
+        if self.old_pods.len() != self.new_pods.len()
+            || PodFilters(draft.snapshot(), new_pod).coupling() != Coupling::None
+        {
+            return false;
+        }
+        let asked = draft.snapshot().charged(new_pod);
+        let leaves_its_place = |&old_pod: &TaskId| {
+            let state = draft.snapshot();
+            let Some(Placement { row, .. }) = state.placement(old_pod) else { return false };
+            state.free(row).iter().all(|&free| free >= 0)
+                && asked.iter().zip(state.charged(old_pod)).all(|(&asked, held)| asked <= held)
+                && draft.obeys_rules(new_pod, row)
+        };
+        self.old_pods.iter().all(leaves_its_place)
+            && (self.pace.max_unavailable > 0 || any_node_for(new_pod, draft, random).is_some())
     }
 }
 
@@ -123,6 +145,9 @@ impl<'c> Rollouts<'c> {
     pub fn first_hang(&mut self, changed: &mut Draft<'_>) -> Option<Hang<'_>> {
         for position in 0..self.all.len() {
             let checked = &mut self.all[position];
+            if checked.rollout.finishes_surely(changed, &mut self.random) {
+                continue;
+            }
             let attempt = Attempt::play(&checked.rollout, changed, &mut self.random);
             if let Some(&pod) = checked.rollout.new_pods.get(attempt.started_count)
                 && checked.gets_further(attempt.started_count, &mut self.present, &mut self.random)
@@ -219,7 +244,12 @@ impl Attempt {
 fn any_node_for(pod: TaskId, draft: &mut Draft<'_>, random: &mut ChaCha8Rng) -> Option<usize> {
     let row_count = draft.snapshot().machine_count();
     let first = random.random_range(0..row_count.max(1));
-    (first..row_count).chain(0..first).find(|&row| fits(draft, pod, row))
+    // Most nodes of a drained cluster are full, and this rules them out quickly.
+    let [cpu, memory, ..] = draft.snapshot().charged(pod);
+    (first..row_count).chain(0..first).find(|&row| {
+        let [free_cpu, free_memory, ..] = draft.snapshot().free(row);
+        cpu <= free_cpu.max(0) && memory <= free_memory.max(0) && fits(draft, pod, row)
+    })
 }
 
 /// Whether an open node has room for a pod, and passes Kubernetes' filters.

@@ -258,6 +258,7 @@ impl Trials<'_> {
     /// Tries to drain some nodes in many orders, and returns the first trial that fails, after its number.
     fn first_failure(&mut self, rows: &[usize]) -> Option<(usize, Failure)> {
         self.aftermath.enter(&self.start, rows);
+        let waves = Vec::from_iter(rows.iter().map(|&row| movers(&self.start, row)));
         // Even empty nodes may be needed afterwards.
         let count = self.count_for(rows).max(ROUND_COUNT);
         (0..count).take_while(|_| !is_interrupted()).find_map(|number| {
@@ -266,13 +267,17 @@ impl Trials<'_> {
                 let state = self.aftermath.session.snapshot().clone();
                 self.aftermath.session = Session::new(state, &testbed.options);
             }
-            Some((number, self.trial(rows, number)?))
+            Some((number, self.trial(rows, waves.clone(), number)?))
         })
     }
 
-    /// Drains cordoned nodes once, checks the cluster, and undoes the drain.
-    fn trial(&mut self, rows: &[usize], number: usize) -> Option<Failure> {
-        let mut waves = Vec::from_iter(rows.iter().map(|&row| movers(&self.start, row)));
+    /// Drains cordoned nodes once, checks the cluster, and undoes the drain. `waves` has the pods to evict from each node.
+    fn trial(
+        &mut self,
+        rows: &[usize],
+        mut waves: Vec<Vec<TaskId>>,
+        number: usize,
+    ) -> Option<Failure> {
         let all = waves.concat();
         // A slow controller may create a replacement while the next node is drained already.
         if number % 4 == 3 {

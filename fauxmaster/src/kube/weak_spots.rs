@@ -58,25 +58,11 @@ impl WeakSpots {
     }
 
     /// Adds the weak spots of one outcome of a drain, in which the drained nodes are closed.
-    pub(super) fn add(&mut self, before: &Snapshot<'_>, after: &Snapshot<'_>) {
-        let kube = before.cell().kube.as_deref().expect("it is a cluster");
-        for service in &kube.live.services {
-            let is_on_several_nodes = |state: &Snapshot<'_>| {
-                let pods = service.jobs.iter().flat_map(|&job| {
-                    let positions = (0..).take(state.cell().job(job).tasks.len());
-                    positions.map(move |position| TaskId { job, position })
-                });
-                let staying = pods.filter(|&pod| !state.is_terminating(pod));
-                let mut rows = staying.filter_map(|pod| Some(state.placement(pod)?.row));
-                rows.next().is_some_and(|first| rows.any(|row| row != first))
-            };
-            if !is_on_several_nodes(after) && is_on_several_nodes(before) {
-                self.services_on_one_node.insert(service.name.clone());
-            }
-        }
-
+    pub(super) fn add(&mut self, before: &Redundancy<'_>, after: &Snapshot<'_>) {
+        let stacked = before.services.iter().filter(|service| !service.is_on_several_nodes(after));
+        self.services_on_one_node.extend(stacked.map(|service| service.name.to_owned()));
         let left = zones_of_workers(after);
-        self.zones_given_up.extend(zones_of_workers(before).difference(&left).copied().cloned());
+        self.zones_given_up.extend(before.zones.difference(&left).copied().cloned());
     }
 
     /// Returns one line for each kind, with a line break before each. `end` is the verb for the replicas, such as "may end".
@@ -107,14 +93,63 @@ impl WeakSpots {
     }
 }
 
+/// What a drain could take away from a cluster.
+#[derive(Debug)]
+pub(super) struct Redundancy<'c> {
+    /// The services that run on several nodes.
+    services: Vec<Replicas<'c>>,
+    /// The zones with workers.
+    pub(super) zones: BTreeSet<&'c String>,
+}
+
+/// The pods of a service, without the terminating ones.
+#[derive(Debug)]
+struct Replicas<'c> {
+    name: &'c str,
+    pods: Vec<TaskId>,
+}
+
+impl<'c> Redundancy<'c> {
+    pub(super) fn of(state: &Snapshot<'c>) -> Self {
+        let cell = state.cell();
+        let mut services = Vec::new();
+        for service in &cell.kube.as_deref().expect("it is a cluster").live.services {
+            let pods = service.jobs.iter().flat_map(|&job| {
+                let positions = (0..).take(cell.job(job).tasks.len());
+                positions.map(move |position| TaskId { job, position })
+            });
+            let pods = pods.filter(|&pod| !state.is_terminating(pod)).collect();
+            services.push(Replicas { name: &service.name, pods });
+        }
+        services.retain(|service| service.is_on_several_nodes(state));
+        Self { services, zones: zones_of_workers(state) }
+    }
+}
+
+impl Replicas<'_> {
+    fn is_on_several_nodes(&self, state: &Snapshot<'_>) -> bool {
+        let mut rows = self.pods.iter().filter_map(|&pod| Some(state.placement(pod)?.row));
+        rows.next().is_some_and(|first| rows.any(|row| row != first))
+    }
+}
+
 /// Returns the zones that have an open node which is neither cordoned nor part of the control plane.
-pub(super) fn zones_of_workers<'c>(state: &Snapshot<'c>) -> BTreeSet<&'c String> {
+fn zones_of_workers<'c>(state: &Snapshot<'c>) -> BTreeSet<&'c String> {
     let kube = state.cell().kube.as_deref().expect("it is a cluster");
-    let is_worker = |&row: &usize| {
+    let is_worker = |row: usize| {
         let node = &kube.nodes[state.slot(row).machine.index()];
         !state.is_closed(row) && !node.unschedulable && !traces::internal::is_control_plane(node)
     };
-    (0..state.machine_count()).filter(is_worker).filter_map(|row| zone_of(state, row)).collect()
+    let mut zones = BTreeSet::new();
+    for row in 0..state.machine_count() {
+        if let Some(zone) = zone_of(state, row)
+            && !zones.contains(zone)
+            && is_worker(row)
+        {
+            zones.insert(zone);
+        }
+    }
+    zones
 }
 
 fn listed(names: &BTreeSet<String>) -> String {

@@ -145,6 +145,15 @@ fn a_rollout_that_hangs_already_keeps_no_node() {
 }
 
 #[test]
+fn an_old_pod_on_a_cordoned_node_leaves_no_place_for_a_new_one() {
+    let cordoned =
+        patched(labelled(protected_node("a", 4)), &json!({"spec": {"unschedulable": true}}));
+    let strategy = json!({"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}});
+    let web = deployment("web", "a", 3, &json!({}), &strategy);
+    assert_eq!(freed(&advice(&[vec![cordoned], nodes("b c", 4), web].concat(), &[])), [1, 1]);
+}
+
+#[test]
 fn a_rollout_may_hang_at_a_later_pod() {
     // Zone c has no replica. Once old pods have stopped, a new pod may go nowhere else, and a cordoned zone still counts.
     let stays = ["a", "b"].map(|name| labelled(protected_node(name, 8)));
