@@ -13,6 +13,7 @@ pub use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed, shortened}
 pub use crate::focus::{AGAINST_RECORD, ASKED_FOR, Focus, Measure};
 pub use crate::kube::aftermath::{Aftermath, Need, Shortage, Testbed};
 use crate::kube::config::policy_by_name;
+use crate::kube::eviction::Evictions;
 pub use crate::kube::eviction::{Consent, kept_nodes, movers};
 pub use crate::kube::final_drain::{FinalDrain, LastState};
 pub use crate::kube::headroom::{
@@ -70,7 +71,9 @@ pub fn drain_scope(start: &Snapshot<'_>, options: &PassOptions<'_>, consent: &Co
         .cell()
         .kube
         .as_ref()
-        .map(|_| Drains::new(start.clone(), options, consent).scope())
+        .map(|_| {
+            Drains::new(start.clone(), options, Evictions::none(start.cell(), consent)).scope()
+        })
         .unwrap_or_default()
 }
 

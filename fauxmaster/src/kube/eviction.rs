@@ -2,6 +2,7 @@
 //! these rules.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use cell::kube::{DisruptionBudget, LivePod, Objects, Pod};
 use cell::{Cell, JobId, TaskId};
@@ -60,6 +61,11 @@ pub(super) fn evictions_allowed(kube: &Objects, consent: &Consent) -> Vec<i64> {
         }
     };
     kube.budgets.iter().map(allowed).collect()
+}
+
+/// Returns the positions of the budgets that cover a pod.
+fn covering(kube: &Objects, pod: &Pod) -> Vec<usize> {
+    (0..kube.budgets.len()).filter(|&position| covers(&kube.budgets[position], pod)).collect()
 }
 
 /// Unlike in preemption, an empty selector covers the whole namespace.
@@ -127,10 +133,12 @@ pub fn kept_nodes(snapshot: &Snapshot<'_>, consent: &Consent) -> Vec<(String, St
 
 /// The evictions of a plan so far.
 #[derive(Clone)]
-pub(super) struct Evictions<'a> {
+pub(crate) struct Evictions<'a> {
     cell: &'a Cell,
     kube: &'a Objects,
     consent: &'a Consent,
+    /// For each of the cluster's specs, the positions of the budgets that cover it.
+    budgets_of_spec: Arc<[Vec<usize>]>,
     /// Evictions that each disruption budget still allows.
     allowed: Vec<i64>,
     /// The evicted pods of each job that counts them as failures.
@@ -138,12 +146,13 @@ pub(super) struct Evictions<'a> {
 }
 
 impl<'a> Evictions<'a> {
-    pub(super) fn none(cell: &'a Cell, consent: &'a Consent) -> Self {
+    pub(crate) fn none(cell: &'a Cell, consent: &'a Consent) -> Self {
         let kube = cell.kube.as_deref().expect("it is a cluster");
         Self {
             cell,
             kube,
             consent,
+            budgets_of_spec: kube.live.specs.iter().map(|spec| covering(kube, &spec.pod)).collect(),
             allowed: evictions_allowed(kube, consent),
             failures: BTreeMap::new(),
         }
@@ -197,13 +206,16 @@ impl<'a> Evictions<'a> {
 
     /// Applies the rules of the Eviction API.
     fn charge_budget(&mut self, task: TaskId) -> Result<(), String> {
-        let (pod, live) = (self.kube.pod_of(task), &self.kube.live);
-        let budgets = self.kube.budgets.iter().enumerate();
-        let mut covering = budgets.filter(|(_, budget)| covers(budget, pod));
-        let Some((position, _)) = covering.next() else { return Ok(()) };
-        if covering.next().is_some() {
-            return Err("has several disruption budgets, and so cannot be evicted".to_owned());
-        }
+        let live = &self.kube.live;
+        let budgets = match live.pods.get(&task) {
+            Some(pod) => &self.budgets_of_spec[pod.spec],
+            None => &covering(self.kube, self.kube.pod_of(task)),
+        };
+        let position = match budgets[..] {
+            [] => return Ok(()),
+            [position] => position,
+            _ => return Err("has several disruption budgets, and so cannot be evicted".to_owned()),
+        };
         // A pod that is not ready uses up nothing of such a budget.
         if live.budgets_evicting_unready.contains(&position)
             && live.pods.get(&task).is_some_and(|pod| pod.is_unready)

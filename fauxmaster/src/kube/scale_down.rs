@@ -85,7 +85,8 @@ pub(crate) fn scale_down_within(
     let snapshot = Snapshot::recorded(&cell, &Slot::all(&cell), Accounting::Limits);
     let seed = aftermath.testbed.seed;
     let options = PackOptions::new(policy.clone(), seed).pass(seed);
-    let begin = || Drains::new(snapshot.clone(), &options, consent);
+    let evictions = Evictions::none(&cell, consent);
+    let begin = || Drains::new(snapshot.clone(), &options, evictions.clone());
     let greedy = plan(&begin, &[], aftermath);
     if budget.is_zero() {
         return greedy;
@@ -160,7 +161,7 @@ impl<'a> Drains<'a> {
     pub(crate) fn new(
         snapshot: Snapshot<'a>,
         options: &'a PassOptions<'a>,
-        consent: &'a Consent,
+        evictions: Evictions<'a>,
     ) -> Self {
         let cell = snapshot.cell();
         let kube = cell.kube.as_deref().expect("it is a cluster");
@@ -170,7 +171,7 @@ impl<'a> Drains<'a> {
             session: Session::new(snapshot, options),
             cell,
             policy: &options.policy,
-            evictions: Evictions::none(cell, consent),
+            evictions,
             receiving: kube
                 .live
                 .pods
