@@ -16,9 +16,12 @@ NAMESPACE = "/api/v1/namespaces/fauxmaster"
 
 
 class SecondScheduler:
-    """Applies the manifests, and starts their kube-scheduler. `profile` replaces its extender."""
+    """Applies the manifests, and starts their kube-scheduler.
 
-    def __init__(self, cluster, profile=None):
+    `profile` replaces its extender, and `strategy` replaces the scoring strategy of its fallback.
+    """
+
+    def __init__(self, cluster, profile=None, strategy="MostAllocated"):
         self.cluster, self.log = cluster, cluster.folder / "decisions.jsonl"
         self.address, self.monitor = (f"127.0.0.1:{port}" for port in free_ports(2))
         pod = self.apply()
@@ -31,6 +34,7 @@ class SecondScheduler:
         self.kubeconfig = cluster.config_of("fauxmaster", "extender", self.secret["token"])
 
         config = cluster.call(f"{NAMESPACE}/configmaps/scheduler")["data"]["config.yaml"]
+        config = config.replace("MostAllocated", strategy)
         if profile is not None:
             config = config.split("profiles:")[0] + f"profiles: [{json.dumps(profile)}]\n"
         login = cluster.config_of("fauxmaster", pod["serviceAccountName"])

@@ -99,7 +99,8 @@ def measure(seeds, is_steered):
         for spec in specs:
             spec["template"]["spec"]["schedulerName"] = "fauxmaster"
         with tempfile.TemporaryDirectory() as folder, ControlPlane(Path(folder)) as cluster:
-            scheduler = SecondScheduler(cluster)
+            # The pods begin spread out, as under Kubernetes' default.
+            scheduler = SecondScheduler(cluster, strategy="LeastAllocated")
             cluster.create(objects)
             plan, pending, count = drain(scheduler, sum(spec["replicas"] for spec in specs), is_steered)
         print(
