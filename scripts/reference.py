@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).parents[1]
-PROGRAMS = ["fauxmaster", "experiments", "optimizer", "borgcfg", "borgmaster", "borglet", "loadgen"]
+LABORATORY = ["fauxmaster", "experiments", "optimizer"]
+PROGRAMS = [*LABORATORY, "borgcfg", "borgmaster", "borglet", "loadgen"]
 
 Schema = dict[str, Any]
 
@@ -47,6 +48,8 @@ def sections(text: str) -> tuple[str, str, dict[str, str]]:
     lists = {}
     for heading, body in zip(parts[1::2], parts[2::2], strict=True):
         lists[heading], *after = re.split(r"(?m)^(?=\S)", body, maxsplit=1)
+        if heading.startswith(("Policies", "More policies")):
+            del lists[heading]  # They have a page of their own.
         if heading.startswith("Example"):
             about += f"\n\n{heading}:\n{lists.pop(heading)}"
         about += "".join(after)
@@ -86,11 +89,13 @@ def command(program: Path, words: list[str], seen: dict[tuple[str, str], str]) -
                 rows.append(f"| {cell(f'`{head}`')} | {meaning} |")
             # The other programs' own options are global, and would be repeated below every command.
             elif first != program.name or program.name in ("borglet", "borgmaster"):
-                repeated.setdefault(first, []).append(re.findall(r"--[\w-]+|^[<\[]\S+", head)[0])
+                repeated.setdefault(first, []).append(re.findall(r"--[\w-]+|^[<\[][^>\]]+.", head)[0])
         if rows:
             yield "\n".join([f"| {heading} | Meaning |", "|---|---|", *rows])
     for first, names in repeated.items():
-        link = f"[`{first}`](#{first.replace(' ', '-')})"
+        owner = first.split()[0]
+        other_page = "" if owner == program.name else f"{owner}.md"
+        link = f"[`{first}`]({other_page}#{first.replace(' ', '-')})"
         yield f"It also takes these options of {link}: " + ", ".join(f"`{it}`" for it in names) + "."
     for word in below:
         if word != "help":
@@ -158,8 +163,7 @@ def members(kind: type) -> Iterator[str]:
     except (OSError, TypeError):
         source = ""
     # The docstring below an attribute exists only in the source.
-    described = dict(re.findall(r'(?m)^    ([a-z]\w*)[: ].*\n    """([^\0]*?)"""', source))
-    described.pop("def", None)
+    described = dict(re.findall(r'(?m)^    ([a-z]\w*)(?::| =) .*\n    """([^\0]*?)"""', source))
     for name, member in vars(kind).items():
         is_described = callable(member) or hasattr(member, "__get__")
         if not name.startswith("_") and name not in described and is_described and member.__doc__:
@@ -188,9 +192,12 @@ def package() -> Iterator[str]:
 
 def pages(programs: Path) -> dict[str, str]:
     """Return the text of each page by its file's name."""
-    made = {
-        f"{it}.md": page(f"Options of {it}", "`--help`", command(programs / it, [], {})) for it in PROGRAMS
-    }
+    made = {}
+    # The laboratory's programs share most options, which only the first page describes.
+    seen_in_laboratory: dict[tuple[str, str], str] = {}
+    for name in PROGRAMS:
+        seen = seen_in_laboratory if name in LABORATORY else {}
+        made[f"{name}.md"] = page(f"Options of {name}", "`--help`", command(programs / name, [], seen))
     schema = json.loads((ROOT / "experiments/study.schema.json").read_text("utf-8"))
     made["study.md"] = page("Fields of a study", "the JSON Schema of `experiments schema`", fields(schema))
     made["python.md"] = page("The Python package", "the docstrings that `help` shows", package())

@@ -158,7 +158,7 @@ impl AccountingName {
 /// How tasks are placed.
 #[derive(Args, Clone, Debug)]
 pub struct PolicyArgs {
-    /// Placement policy (`fauxmaster policies` lists them).
+    /// Placement policy: shape-fit-2 (recommended), least-loss, kube-1.34, or more from `fauxmaster policies`.
     ///
     /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. `kube:PATH#SCHEDULER` selects the profile
     /// by its scheduler name, and `kube-1.34:PATH` selects the Kubernetes version.

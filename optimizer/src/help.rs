@@ -4,13 +4,9 @@ use terminal::{Group, Layout};
 
 pub(crate) const LAYOUT: Layout = Layout {
     commands: &[
-        Group {
-            heading: "Find the fewest machines",
-            common: "compact bound verify pareto",
-            other: "",
-        },
-        Group { heading: "Place or move tasks", common: "pack batch preempt repack", other: "" },
-        Group { heading: "Optimize over time", common: "replay serve", other: "" },
+        Group { heading: "Find the fewest machines", common: "compact verify", other: "" },
+        Group { heading: "Place or move tasks", common: "pack repack serve", other: "" },
+        Group { heading: "More commands", common: "bound pareto batch preempt replay", other: "" },
     ],
     options: fauxmaster::internal::option_groups,
     examples: &["optimizer compact --trace part:100:google-2011-t0 --budget 1s"],

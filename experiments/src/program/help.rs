@@ -4,15 +4,11 @@ use ::terminal::{Group, Layout};
 
 pub(super) const LAYOUT: Layout = Layout {
     commands: &[
+        Group { heading: "Compare policies", common: "run benchmark why", other: "" },
+        Group { heading: "Get traces and check results", common: "traces verify", other: "" },
         Group {
-            heading: "Compare policies",
-            common: "benchmark why replay compare gpu traces",
-            other: "",
-        },
-        Group { heading: "Your own studies", common: "run verify gather schema work", other: "" },
-        Group {
-            heading: "Reproduce and validate",
-            common: "paper gap ablation fidelity",
+            heading: "More commands",
+            common: "gather work schema paper fidelity replay compare gpu gap ablation",
             other: "",
         },
     ],

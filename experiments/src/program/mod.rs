@@ -64,20 +64,22 @@ enum Command {
     /// Finished runs are cached, so repeating the command resumes or extends the study. Trace paths are relative to
     /// the working directory.
     #[command(
-        after_help = "Examples:\n  experiments run experiments/papers/borg/figure-7.yaml --quick --out out/cells\n  \
+        after_help = "Examples:\n  experiments run examples/tutorial.yaml --out out/tutorial\n  \
         experiments run study.yaml --out out/study --on slurm -- --partition=short --time=30\n\n\
         Exit codes: 0 done, 1 runs have failed, 2 bad input"
     )]
     Run(study::RunArguments),
     /// Rank placement policies on a suite of workloads
     ///
-    /// Policies are ranked by the number of machines that they need. The command writes scorecard.csv, LaTeX tables
-    /// and an HTML report. It skips and lists the cases whose trace is not in the data folder.
+    /// Policies are ranked by the machines that they need and, with --suite v3, by overload and delay. The command writes
+    /// CSV files, LaTeX tables and an HTML report. It skips and lists the cases whose trace is not in the data folder.
     ///
     /// A benchmark is a study: repeat the command to resume it, and use `gather` and `verify` on its folder.
-    #[command(after_help = "Examples:\n  experiments benchmark --quick --out out/benchmark\n  \
-        experiments benchmark --policies shape-fit,fgd,kube-1.34 --out out/benchmark\n\n\
-        Exit codes: 0 done, 1 runs or a control have failed, 2 bad input")]
+    #[command(
+        after_help = "Examples:\n  experiments benchmark --suite v3 --quick --out out/benchmark\n  \
+        experiments benchmark --suite v3 --policies shape-fit-2,kube-1.34 --out out/benchmark\n\n\
+        Exit codes: 0 done, 1 runs or a control have failed, 2 bad input"
+    )]
     Benchmark(study::BenchmarkArguments),
     /// Show why a policy loses a case of a benchmark or study
     ///
@@ -85,7 +87,7 @@ enum Command {
     /// shapes wait and which resource is stranded. It also writes a page that shows both cells at the moment where the
     /// policies diverge. Like `verify`, the command runs any Python code that the folder stores.
     #[command(
-        after_help = "Examples:\n  experiments why out/benchmark --policy best-fit --case gpu\n  \
+        after_help = "Examples:\n  experiments why out/benchmark --policy kube-1.34 --case gpu\n  \
         experiments why out/study --case offered-load=0.9"
     )]
     Why(study::WhyArguments),
@@ -120,7 +122,7 @@ enum Command {
     ///
     /// Writes an HTML report, figures, tables and a manifest.
     #[command(after_help = "Example:\n  experiments compare --trace google-2011-t0 \
-        --policies borg-hybrid,best-fit,kube-default \\\n    --systems borg-hybrid,kube-default \
+        --policies borg-hybrid,best-fit,kube-1.34 \\\n    --systems borg-hybrid,kube-1.34 \
         --trials 5 --out out/demo")]
     Compare(CompareCommand),
     /// Compare policies by GPU allocation and fragmentation
@@ -136,7 +138,7 @@ enum Command {
     ///
     /// Writes a report on waiting, evictions and how full the cell is.
     #[command(
-        after_help = "Examples:\n  experiments replay --policies borg-hybrid,kube-default --out out/replay\n  \
+        after_help = "Examples:\n  experiments replay --policies shape-fit-2,kube-1.34 --out out/replay\n  \
         experiments replay --trace dump.txt --cluster infer --queue fcfs,easy,fair-share --out out/queues"
     )]
     Replay(Box<ReplayCommand>),
@@ -170,7 +172,7 @@ enum Command {
     /// The data is compared byte for byte. Figures that differ only in how they are drawn are listed, but do not fail
     /// the check. If the trace has a relative path, run this command from the working directory of the original run.
     #[command(
-        after_help = "Example:\n  experiments verify out/demo\n\nExit codes: 0 all data is the same, \
+        after_help = "Example:\n  experiments verify out/tutorial\n\nExit codes: 0 all data is the same, \
         1 some is not, 2 there is no manifest or the trace has changed"
     )]
     Verify(VerifyCommand),

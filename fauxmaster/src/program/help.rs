@@ -4,19 +4,11 @@ use terminal::{Group, Layout};
 
 pub(super) const LAYOUT: Layout = Layout {
     commands: &[
+        Group { heading: "Simulate a workload", common: "replay describe", other: "" },
+        Group { heading: "Kubernetes", common: "removable fits kube", other: "" },
         Group {
-            heading: "Simulate a workload over time",
-            common: "replay describe policies",
-            other: "",
-        },
-        Group {
-            heading: "Place the tasks of one moment",
-            common: "pack compact why load",
-            other: "",
-        },
-        Group {
-            heading: "Kubernetes",
-            common: "fits removable kube kube-check kube-decisions",
+            heading: "More commands",
+            common: "policies pack compact why load kube-check kube-decisions",
             other: "",
         },
     ],
@@ -26,7 +18,7 @@ pub(super) const LAYOUT: Layout = Layout {
         "fauxmaster policies",
         "fauxmaster kube-decisions recording.json",
     ],
-    see_also: "fauxmaster does one run at a time. To compare policies and draw figures, use `experiments`.\n\
+    see_also: "fauxmaster does one run at a time. To compare policies and draw figures, use `experiments run`.\n\
         To write your own policy, use the Python package `fauxmaster`. To run real jobs, use `borgcfg`.",
 };
 

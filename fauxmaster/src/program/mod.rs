@@ -9,6 +9,7 @@ mod live_cluster;
 mod load;
 mod mistaken_output;
 pub(crate) mod outputs;
+mod policies;
 mod replay;
 
 use std::path::PathBuf;
@@ -35,7 +36,7 @@ use crate::{CompactOptions, kube, pack, placements, table};
 ///
 /// Exit codes: 0 success, 1 negative answer (such as `compact` finding no cell that fits), 2 invalid input.
 #[derive(Debug, Parser)]
-#[command(name = "fauxmaster", version)]
+#[command(name = "fauxmaster", version, after_help = policies::help())]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -45,11 +46,11 @@ struct Cli {
 enum Command {
     /// Place a workload on machines once and report what fits.
     ///
-    /// Example: fauxmaster pack --trace google-2011-t0 --policy borg-hybrid --seed 7
+    /// Example: fauxmaster pack --trace google-2011-t0 --policy shape-fit-2 --seed 7
     Pack(PackArgs),
     /// Find the fewest machines for a workload (cell compaction).
     ///
-    /// Example: fauxmaster compact --policy kube-default --trials 11 --seed 1
+    /// Example: fauxmaster compact --policy shape-fit-2 --trials 11 --seed 1
     Compact(CompactArgs),
     /// Explain why a task is pending after packing, and how it could fit.
     ///
@@ -83,7 +84,7 @@ enum Command {
     /// A replay is a discrete-event simulation. Tasks arrive, run, fail, are evicted and return to the queue, and the
     /// policy places them.
     ///
-    /// Example: fauxmaster replay --policy kube-default --until 2h
+    /// Example: fauxmaster replay --trace part:100:google-2011-4h --start empty --policy shape-fit-2
     Replay(Box<replay::Arguments>),
     /// Print statistics of a trace.
     ///
@@ -203,13 +204,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Replay(args) => replay::run(&args),
         Command::Describe(args) => describe::run(&args),
         Command::Policies => {
-            for policy in scheduler::policies() {
-                say(NAME, &format!("{:<24}{}", policy.name(), policy.about()));
-            }
-            say(
-                NAME,
-                "kube-1.34-most-allocated kube-scheduler 1.34 with MostAllocated, which also scores GPUs",
-            );
+            say(NAME, &policies::list());
             Ok(ExitCode::SUCCESS)
         }
         Command::KubeCheck(args) => run_kube_check(&args),

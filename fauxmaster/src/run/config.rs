@@ -84,7 +84,7 @@ pub struct RunConfig {
     #[arg(long, value_name = "TIME", default_value = "1h")]
     pub sample_every: TimeArg,
 
-    /// Placement policy (`fauxmaster policies` lists them) [default: borg-hybrid]
+    /// Placement policy: shape-fit-2 (recommended), least-loss, kube-1.34, or more from `fauxmaster policies` [default: borg-hybrid]
     ///
     /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. `kube:PATH#SCHEDULER` selects the profile
     /// by its scheduler name, and `kube-1.34:PATH` selects the Kubernetes version.

@@ -127,7 +127,7 @@ impl Layout {
                 list += &format!("  {name:width$}  {}\n", about.cloned().unwrap_or_default());
             }
             if !group.other.is_empty() {
-                list += &format!("  {:width$}  Also: {}\n", "", group.other.replace(' ', ", "));
+                list += &format!("  {:width$}  More: {}\n", "", group.other.replace(' ', ", "));
             }
             list.push('\n');
         }

@@ -69,7 +69,7 @@ pub struct BenchmarkArgs {
     /// policies, the cases of the first policy do.
     #[arg(long)]
     no_why: bool,
-    /// Benchmark suite: v1, v2, v3 or your own suite file [default: v1]
+    /// Benchmark suite: v3 (recommended), v2, v1 or your own suite file [default: v1]
     ///
     /// Suite v1 measures only how many machines a policy needs. Suite v2 also measures the harm of tight packing,
     /// such as unserved CPU demand and memory shortages. Suite v3 adds priorities and preemption.
