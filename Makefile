@@ -44,8 +44,9 @@ build: setup ## the same, fully optimised
 	$(BUILD)
 	@touch $(TUNED)
 
+# An earlier report, which `make` does not list (docs/reference/earlier.md).
 .PHONY: demo
-demo: setup ## compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
+demo: setup # compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
 	$(BUILD)
 	$(NAME_KUBE_OUTSIDE)
 	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
@@ -60,15 +61,17 @@ benchmark-full: setup ## the benchmark at full size, with all tables: out/benchm
 	$(BUILD)
 	$(EXPERIMENTS) benchmark --suite v3 --out out/benchmark-full
 
+# An earlier report, which `make` does not list (docs/reference/earlier.md).
 .PHONY: comparison
-comparison: setup ## the same as the demo on the whole cell: out/comparison/index.html
+comparison: setup # the demo on the whole cell: out/comparison/index.html
 	$(BUILD)
 	$(NAME_KUBE_OUTSIDE)
 	$(EXPERIMENTS) compare --trace $(TRACE) $(COMPARISON) --out out/comparison
 	$(EXPERIMENTS) gap --trace $(TRACE) --figure out/comparison/reclamation.svg
 
+# An earlier report, which `make` does not list (docs/reference/earlier.md).
 .PHONY: report
-report: setup ## the same with every policy, a sweep, 11 trials, and the GPU experiment: out/report/index.html
+report: setup # the comparison with every policy, a sweep, 11 trials, and the GPU experiment: out/report/index.html
 	$(BUILD)
 ifneq ($(HAS_OPENB),)
 	@echo "reading the trace of the GPU experiment from $(OPENB)"
@@ -82,8 +85,9 @@ endif
 	  --policies borg-hybrid,best-fit,e-pvm,kube-default,kube-default-all-nodes,kube-most-allocated,nomad-binpack,nomad-spread \
 	  --sweep --trials 11 --seed 1 $(KUBE) $(if $(HAS_OPENB),--gpu-report out/gpu) --out out/report
 
+# An earlier report, which `make` does not list (docs/reference/earlier.md).
 .PHONY: replay
-replay: setup ## compare Borg's and Kubernetes' placement over four hours, at three loads: out/replay/index.html
+replay: setup # compare Borg's and Kubernetes' placement over four hours, at three loads: out/replay/index.html
 	$(BUILD)
 	$(EXPERIMENTS) replay --trace part:2000:google-2011-4h --start empty --offered-load 0.9,0.95,0.98 \
 	  --policies borg-hybrid,kube-default,kube-most-allocated,random-fit \

@@ -1,4 +1,4 @@
-# A small shop for docs/from-compose.md: `web` asks `stock` for each page, and `stock` keeps its data in a volume.
+# A small shop for docs/cell/from-compose.md: `web` asks `stock` for each page, and `stock` keeps its data in a volume.
 name: shop
 services:
   web:

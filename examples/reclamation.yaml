@@ -30,3 +30,11 @@ metrics:
   - evictions_per_task_week.free
   - cpu_unserved
   - memory_shortage_share
+labels: { evictions_per_task_week.free: Evictions per task-week in the lowest band }
+figures:
+  - name: reclamation
+    kind: bars
+    x: system
+    metric: [machines, evictions_per_task_week.free]
+    panels: metric
+    only: { fewest-machines: 0.2% }

@@ -1,4 +1,4 @@
-# `caller` finds `web` by its name, and `web` grows with its load: docs/services.md.
+# `caller` finds `web` by its name, and `web` grows with its load: docs/cell/services.md.
 name: web
 priority: 50
 limit: { cpu: 100m, ram: 64MiB }

@@ -6,12 +6,12 @@ options:
   start: empty
   accounting: limits
 vary:
-  policy: [borg-hybrid, kube-default, shape-fit-2, random-fit]
+  policy: [shape-fit-2, borg-hybrid, kube-1.34, random-fit]
   offered-load: [0.85, 0.9, 0.95, 1]
 seeds: 10
 labels:
   borg-hybrid: Borg-style
-  kube-default: Kubernetes
+  kube-1.34: Kubernetes
   random-fit: Random
 notes: caption
 figures:

@@ -1,4 +1,4 @@
-# The workload with priorities that was set aside while least-loss was tuned. docs/least-loss.md has the results.
+# The workload with priorities that was set aside while least-loss was tuned. docs/results.md has the results.
 title: Priorities and preemption on Helios
 about: >-
   All policies get identical requests and a FIFO queue. The trace has no priorities, so each job's band is drawn at random,

@@ -1,4 +1,4 @@
-# The usage that was set aside while shape-fit-2 was tuned. docs/shape-fit.md has the commands and the results.
+# The usage that was set aside while shape-fit-2 was tuned. docs/results.md has the commands and the results.
 title: Placement scores on Tianchi's services
 about: >-
   A thirtieth of the applications from Alibaba's 2018 scheduling contest, without their anti-affinity rules.

@@ -1,4 +1,4 @@
-//! The borglet's metrics, and their port. `docs/monitoring.md` lists them.
+//! The borglet's metrics, and their port. `docs/cell/monitoring.md` lists them.
 //!
 //! No series is about a single task: `borgcfg top` and the web page have those.
 

@@ -1,4 +1,4 @@
-//! The master's metrics. `docs/monitoring.md` lists them.
+//! The master's metrics. `docs/cell/monitoring.md` lists them.
 //!
 //! Only the leader counts what happens in the cell and exports gauges about it, so that a sum over all replicas has
 //! each task once. No label holds a name, so the number of series does not depend on the cell.

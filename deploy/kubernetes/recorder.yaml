@@ -1,5 +1,5 @@
 # An account with all the rights that `fauxmaster kube record` needs. optional/recording.yaml runs the recorder with it.
-# See docs/kubernetes-history.md.
+# See docs/kubernetes.md.
 apiVersion: v1
 kind: Namespace
 metadata:

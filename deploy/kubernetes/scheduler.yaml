@@ -1,5 +1,5 @@
 # A second scheduler, for pods with `schedulerName: fauxmaster`: a stock kube-scheduler, and `fauxmaster kube serve` as its
-# extender. This file needs the namespace and the role in recorder.yaml. See docs/kubernetes-history.md.
+# extender. This file needs the namespace and the role in recorder.yaml. See docs/reference/kube-extender.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

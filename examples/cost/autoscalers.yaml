@@ -14,10 +14,9 @@ options:
 vary:
   autoscaler: [cluster-autoscaler-style, karpenter-style]
   score:
-    LeastAllocated: { policy: kube-default }
-    MostAllocated: { policy: "kube:examples/kube-scheduler/most-allocated.yaml" }
+    LeastAllocated: { policy: kube-1.34 }
+    MostAllocated: { policy: kube-1.34-most-allocated }
     Borg-style: { policy: borg-hybrid }
-    shape-fit: { policy: shape-fit }
     shape-fit-2: { policy: shape-fit-2 }
     random: { policy: random-fit }
 seeds: 40
@@ -26,4 +25,5 @@ metrics: [cost, cost_lower_bound, tasks_disrupted, preemptions, task_hours_waite
 baseline: { score: LeastAllocated }
 labels: { cost: Cost ($) }
 figures:
+  - { name: cost, kind: bars, x: score, metric: cost, compare: difference, panels: autoscaler }
   - { name: cost-against-waiting, kind: scatter, metric: [task_hours_waited, cost], panels: autoscaler }

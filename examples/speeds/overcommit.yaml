@@ -13,8 +13,8 @@ options:
   average-until: end # the virtual machines keep running long after the last one arrives
 vary:
   machines: [2, 3, 4, 6]
-  policy: [best-fit, borg-hybrid, kube-default, random-fit]
-baseline: { policy: kube-default }
+  policy: [best-fit, borg-hybrid, kube-1.34, random-fit]
+baseline: { policy: kube-1.34 }
 seeds: 10
 metrics: [placement_slowdown, empty_machines, cpu_waiting]
 labels: { machines: Machines of 32 cores }

@@ -31,7 +31,7 @@ const fn ratio(cpu_permille: u32, ram_permille: u32) -> UsageRatio {
 /// Points of the curve, in thousandths of both limits.
 const CURVE: [u32; 4] = [600, 700, 800, 900];
 
-/// Ratios with a source; `docs/packing.md` says what each is.
+/// Ratios with a source; `docs/reference/packing.md` says what each is.
 const MARKS: [(&str, UsageRatio); 4] = [
     ("usage of 677 tasks", UsageRatio::GOOGLE_2011_SAMPLE),
     ("usage of 10,000 tasks", ratio(283, 686)),

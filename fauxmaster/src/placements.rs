@@ -9,7 +9,7 @@ use crate::kube::pod_name;
 use crate::pack::{Packing, Start};
 use crate::records::defuse;
 
-/// A row of the CSV file; `docs/packing.md` explains the columns.
+/// A row of the CSV file; `docs/reference/packing.md` explains the columns.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     task: String,

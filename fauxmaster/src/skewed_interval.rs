@@ -9,7 +9,7 @@
 //!   interval consists of quantiles of the means of all subsets (Hartigan, "Using subsample values as typical values",
 //!   1969). That test is exact for two identical policies. For bootstrap resamples it is a percentile.
 //! - The end away from 0 is Student's, stretched by the relative error and by the skewness of the sample. The stretch is
-//!   our choice: `docs/validation.md` has the coverage that it achieves.
+//!   our choice: `docs/reference/validation.md` has the coverage that it achieves.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

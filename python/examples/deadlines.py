@@ -1,4 +1,4 @@
-"""Count missed deadlines under earliest deadline first and under the default order."""
+"""Count missed deadlines under earliest deadline first and in the order of submission."""
 
 import numpy as np
 import pandas as pd
@@ -16,6 +16,8 @@ jobs["due_in"] = jobs.duration * random.uniform(1.5, 8, count)
 class EarliestDeadline(fm.Policy):
     """Starts the job with the earliest deadline first."""
 
+    base = "shape-fit-2"
+
     def order(self, waiting, cell):
         return waiting.submitted + waiting.due_in
 
@@ -30,7 +32,7 @@ study = fm.study(
     version=2,
     run="replay",
     options={"trace": jobs, "cluster": "2:cpu=4"},
-    vary={"policy": ["borg-hybrid", EarliestDeadline]},
+    vary={"policy": ["shape-fit-2", EarliestDeadline]},
     metrics=[missed_deadlines_share, "wait_s.mean"],
     resample=True,
     seeds=40,

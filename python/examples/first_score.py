@@ -1,4 +1,4 @@
-"""Pack a cell with a custom score."""
+"""Replay a trace under a custom score."""
 
 import fauxmaster as fm
 
@@ -9,6 +9,7 @@ def balanced(task, machines):
 
 
 if __name__ == "__main__":
-    cell = fm.load("part:200:google-2011-t0")
-    print(fm.pack(cell, "best-fit"))
-    print(fm.pack(cell, balanced))
+    options = {"start": "empty", "accounting": "limits", "offered_load": 0.95}
+    for policy in ["shape-fit-2", "random-fit", balanced]:
+        report = fm.replay("part:100:google-2011-4h", policy, **options).report
+        print(f"{report['policy']}: {report['metrics']['cpu_waiting']['value']:.2%} of the CPU demand waits")

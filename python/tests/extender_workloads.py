@@ -1,6 +1,6 @@
 """Replay twenty workloads like that of test_extender_replays.py, without a control plane.
 
-`python extender_workloads.py` measures the second table of policies in docs/validation.md.
+`python extender_workloads.py` measures the second table of policies in docs/reference/validation.md.
 """
 
 import json

@@ -1,6 +1,6 @@
 """The mixes of `optimizer compact --catalogue`, filled by the real kube-scheduler.
 
-`python test_cheapest.py 10` measures the figures in docs/validation.md.
+`python test_cheapest.py 10` measures the figures in docs/reference/validation.md.
 """
 
 import json

@@ -17,19 +17,6 @@ SMALLER = {"experiments benchmark": "--cases vm,daily-right-sized --seeds 1", "e
 # The build and installation of the tests take their place, and `LocalCell` that of `make cell`.
 DONE_BEFORE = ("make test", "make cell", "python3 -m venv", "MATURIN_PEP517_ARGS=", "export PATH")
 
-# Prints the columns that it is asked for, as Slurm's does.
-SACCT = """#!/usr/bin/env python3
-import sys
-names = sys.argv[sys.argv.index("-o") + 1].split(",")
-print("|".join(names))
-for job in range(1, 9):
-    submit, start, end = (f"2026-03-02T{hour:02}:00:00" for hour in (0, job - 1, job))
-    known = dict(JobID=job, User=f"u{job % 2}", Partition="all", Submit=submit, Start=start, End=end)
-    known.update(Elapsed="01:00:00", State="COMPLETED", AllocTRES="cpu=4,node=1", Timelimit="02:00:00")
-    known.update(NodeList="n1", NNodes=1, Account="lab", Eligible=submit)
-    print("|".join(str(known[name]) for name in names))
-"""
-
 
 def blocks(page, language):
     return re.findall(rf"(?ms)^```{language}\n(.*?)^```", (ROOT / page).read_text("utf-8"))
@@ -45,9 +32,7 @@ def shell(tmp_path):
     """Return a function that runs a command of a page in a stand-in for a fresh clone."""
     for name in ["examples", "Makefile"]:
         (tmp_path / name).symlink_to(ROOT / name)
-    (tmp_path / "sacct").write_text(SACCT)
-    (tmp_path / "sacct").chmod(0o755)
-    folders = [tmp_path, program("experiments").parent, os.path.dirname(sys.executable), os.environ["PATH"]]
+    folders = [program("experiments").parent, os.path.dirname(sys.executable), os.environ["PATH"]]
     own = {"PATH": os.pathsep.join(map(str, folders)), "TEXMFVAR": str(tmp_path), "MAKEFLAGS": ""}
 
     def run(line, environment=os.environ):
@@ -72,8 +57,8 @@ def test_the_commands_of_the_readme_run(shell, tmp_path):
     (policy,) = blocks("README.md", "python")
     assert len(policy.splitlines()) <= 10
     (tmp_path / "mine.py").write_text(policy)
-    with LocalCell(tmp_path / "cell", "--web") as cell:
-        lines = [it.replace("borgcfg web", "borgcfg web --no-browser") for it in commands("README.md")]
+    with LocalCell(tmp_path / "cell") as cell:
+        lines = commands("README.md")
         lines.remove("borgcfg dev down")  # Leaving the block runs it.
         said = {it: shell(it, cell.environment) for it in lines}
     first_result = said["make benchmark"].splitlines()
@@ -81,7 +66,6 @@ def test_the_commands_of_the_readme_run(shell, tmp_path):
     assert "Why mine.py:balanced is behind" in said["experiments why out/mine"]
     assert "hello from hello/0" in said["borgcfg logs hello/0"]
     assert "shape-fit" in (tmp_path / "out/benchmark/trade-off.svg").read_text()
-    assert "easy" in (tmp_path / "out/history/index.html").read_text()
 
 
 def test_the_tutorial_leads_to_a_paper_with_intervals_that_fits_its_columns(shell, tmp_path):
@@ -111,6 +95,9 @@ def test_the_references_are_those_of_the_programs_and_the_package(script):
     names = set(re.findall(r"(?m)^ {6}(--[\w-]+)", helped))
     assert len(names) > 50 and [it for it in names if f"`{it}" not in pages["fauxmaster.md"]] == []
     assert "| `left_ram_share` |" in pages["python.md"] and "| `labels` |" in pages["study.md"]
+    assert "| `base` | The built-in policy" in pages["python.md"] and "| `the` |" not in pages["python.md"]
+    assert "`[SBATCH`" not in pages["experiments.md"]
+    assert "| `--autoscaler " in pages["fauxmaster.md"] and "| `--autoscaler " not in pages["experiments.md"]
 
 
 def test_the_book_has_every_page_no_dead_link_and_a_search_that_finds(script, tmp_path):
@@ -137,7 +124,9 @@ def test_the_book_has_every_page_no_dead_link_and_a_search_that_finds(script, tm
 
 
 def test_the_reference_of_policies_has_every_policy_and_discipline():
-    page = (ROOT / "docs/policies.md").read_text("utf-8")
+    page = "".join(
+        (ROOT / f"docs/reference/{name}.md").read_text("utf-8") for name in ["policies", "earlier"]
+    )
     helped = subprocess.check_output([program("fauxmaster"), "replay", "--help"], text=True)
     queues = re.findall(r"- ([\w-]+):", helped.partition("--queue <QUEUE>")[2].partition("\n      --")[0])
     # Versions of Kubernetes have a table of their own.

@@ -1,7 +1,7 @@
 """The advice of `fauxmaster removable`, carried out on a real control plane.
 
-`python test_drain.py 20` measures the figures in docs/validation.md. A further argument names the program
-`fauxmaster` of another version, whose advice for the same dumps is then counted too.
+`python test_drain.py 20` measures the figures in docs/reference/validation.md. A further argument names
+the program `fauxmaster` of another version, whose advice for the same dumps is then counted too.
 """
 
 import json

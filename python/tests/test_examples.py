@@ -4,6 +4,8 @@
 """
 
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -19,7 +21,7 @@ def test_a_hook_has_an_example_in_which_it_changes_the_result(hook: str) -> None
     script = f"python/examples/hooks/{hook}.py"
     assert f"    def {hook}(self, {_PARAMETERS[hook]}):" in (PYTHON.parent / script).read_text("utf-8")
 
-    page = (PYTHON.parent / "docs/hooks.md").read_text("utf-8")
+    page = (PYTHON.parent / "docs/reference/hooks.md").read_text("utf-8")
     section = page.partition(f"\n## `{hook}`\n")[2].partition("\n## ")[0]
     assert f"<!-- file: {script} -->" in section
 
@@ -45,6 +47,19 @@ def test_a_small_version_of_the_study_of_reclamation_shows_the_savings(tmp_path:
     }
     assert machines["Borg with reclamation"] < machines["Borg by limits"]
     assert machines["Kubernetes with Burstable CPU"] < machines["Kubernetes with Guaranteed pods"]
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("carbon", "Carbon, kg CO₂"),
+        ("fair", "fair: 295 of 303 users got all"),
+        ("search", "tuned: the weight 0.5 is"),
+    ],
+)
+def test_an_example_that_no_page_runs_prints_its_result(name: str, expected: str, tmp_path: Path) -> None:
+    command = [sys.executable, PYTHON / f"examples/{name}.py"]
+    assert expected in subprocess.check_output(command, cwd=tmp_path, text=True)
 
 
 def test_the_notebook_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

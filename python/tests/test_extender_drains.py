@@ -1,6 +1,6 @@
 """Full plans of `fauxmaster removable`, steered on a real control plane.
 
-`python test_extender_drains.py 10` measures the figures in docs/validation.md.
+`python test_extender_drains.py 10` measures the figures in docs/reference/validation.md.
 """
 
 import json
@@ -64,7 +64,7 @@ def test_a_plan_that_first_makes_room_frees_its_node(tmp_path):
 
 
 def test_the_guides_commands_restart_the_scheduler_on_its_own_node(tmp_path):
-    section = (ROOT / "docs/kubernetes-history.md").read_text().partition("## Steer a drain")[2]
+    section = (ROOT / "docs/reference/kube-extender.md").read_text().partition("## Steer a drain")[2]
     begin_steering, _, end_steering = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
     with ControlPlane(tmp_path) as cluster:
         cluster.create([node(0, 1)])

@@ -1,6 +1,6 @@
 """One workload on a real control plane under several policies, against replays of one recording.
 
-`python test_extender_replays.py SEED` measures the table in docs/validation.md.
+`python test_extender_replays.py SEED` measures the table in docs/reference/validation.md.
 """
 
 import random

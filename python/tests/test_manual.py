@@ -47,21 +47,19 @@ def test_examples_that_no_test_can_run_have_their_own_folders_too(script):
 
 
 @pytest.mark.parametrize(
-    ("name", "directive"), [("tutorial", "figure"), ("replay", "screenshot"), ("web", "screenshot")]
+    ("name", "directive"), [("tutorial", "figure"), ("benchmark", "screenshot"), ("cell/web", "screenshot")]
 )
 def test_a_page_shows_the_picture_that_its_example_makes(name, directive):
-    text = (ROOT / f"docs/{name}.md").read_text("utf-8")
+    page = ROOT / f"docs/{name}.md"
+    text = page.read_text("utf-8")
     picture = re.search(rf"<!-- {directive}: .* as (\S+) -->", text)[1]
-    assert f"]({picture})" in text and (ROOT / "docs" / picture).is_file()
+    assert f"]({picture})" in text and (page.parent / picture).is_file()
 
 
-def test_the_map_leads_to_each_program_and_the_concepts_define_the_basic_terms():
-    readme = (ROOT / "README.md").read_text("utf-8")
-    first_section = readme.split("\n## ")[1]
-    assert {"fauxmaster", "experiments", "optimizer", "borgcfg"} <= set(
-        re.findall(r"\? \| `(\w+) ", first_section)
+def test_the_concepts_and_the_glossary_define_the_basic_terms():
+    concepts = "".join(
+        (ROOT / f"docs/{name}.md").read_text("utf-8") for name in ["concepts", "reference/glossary"]
     )
-    concepts = (ROOT / "docs/concepts.md").read_text("utf-8")
     defined = " ".join(re.findall(r"(?m)\*[^*\n]+\*|^\|[^|]+\|", concepts))
     terms = ["fauxmaster", "score", "pass", "alloc", "controller", "pinned", "width", "openb", "drain"]
     assert [term for term in terms if not re.search(rf"\b{term}\b", defined)] == []

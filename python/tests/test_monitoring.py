@@ -61,7 +61,7 @@ def test_sums_over_replicas_and_machines_count_each_task_once(cell):
 
 
 def test_promtool_accepts_metrics_and_rules_and_the_manual_lists_every_metric(cell):
-    promtool, manual = installed("promtool"), (ROOT / "docs/monitoring.md").read_text()
+    promtool, manual = installed("promtool"), (ROOT / "docs/cell/monitoring.md").read_text()
     served = {"pressure_ratio"}  # Only cgroup v2 has it.
     for address in cell.described()["web"] + cell.described()["metrics"]:
         text = scrape(cell, address)

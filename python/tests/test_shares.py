@@ -58,7 +58,7 @@ def test_an_error_names_the_resource_that_is_zero_everywhere():
 )
 def test_the_policies_of_the_docs_run_without_memory_with_gpus_alone_and_on_googles_cell(example, trace):
     pytest.importorskip("scipy")
-    names = {"balanced": "balanced", "fair": "fair", "ilp": "ilp", "lifetime": "Lifetime", "drf": "Drf"}
+    names = {"first_score": "balanced", "fair": "fair", "ilp": "ilp", "lifetime": "Lifetime", "drf": "Drf"}
     names |= {"easy": "Easy", "lost_work": "LeastLostWork", "defragment": "Defragment"}
     policies = [getattr(example(module), name) for module, name in names.items()]
     for policy in [*policies, example("search").blend(0.5)]:

@@ -133,4 +133,4 @@ def test_packing_slows_bitbrains_and_spreading_does_not(shared, tmp_path, monkey
     study = fm.study(tmp_path / "study.yaml", out=tmp_path / "out")
     rows = [it for it in study.results.to_pylist() if it["metric"] == "placement_slowdown"]
     slowdowns = {it["policy"]: it["value"] for it in rows if int(it["machines"]) == 4}
-    assert slowdowns["best-fit"] > 1.01 and slowdowns["kube-default"] == 1
+    assert slowdowns["best-fit"] > 1.01 and slowdowns["kube-1.34"] == 1

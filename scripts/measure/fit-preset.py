@@ -42,7 +42,7 @@ def loss(ratio: float) -> float:
 
 
 def main() -> None:
-    """Print the best ratio, and the table of docs/validation.md."""
+    """Print the best ratio, and the table of docs/reference/validation.md."""
     ratios = [float(it) for it in sys.argv[3:]] or RATIOS
     best = min(ratios, key=loss)
     print(f"best: {best}; losses:", ", ".join(f"{it}: {loss(it):.2f}" for it in ratios))

@@ -1,4 +1,4 @@
-//! The answers for the zone `borg.internal`, worked out from the directory. `docs/services.md` lists the names.
+//! The answers for the zone `borg.internal`, worked out from the directory. `docs/cell/services.md` lists the names.
 //!
 //! A name that exists and has no record of the asked type gets an empty answer, never NXDOMAIN: after that,
 //! resolvers would drop the records that it has, and all names below it. Nothing is forwarded.

@@ -1,4 +1,4 @@
-//! The walk of `docs/from-compose.md`, on four hosts with a containerd each.
+//! The walk of `docs/cell/from-compose.md`, on four hosts with a containerd each.
 
 use std::fs;
 use std::process::Command;
@@ -39,7 +39,7 @@ fn the_shop_answers_while_a_machine_dies_a_release_rolls_and_the_service_doubles
     let file = format!("{ROOT}/examples/compose.yaml");
     cell.borgcfg(&["import", "compose", &file, "--env-file", &variables, "--out", &shop]).out();
     let apply = |cell: &Cell| cell.borgcfg(&["apply", &shop, "--group", "shop", "--wait=4m"]).out();
-    let manual = fs::read_to_string(format!("{ROOT}/docs/from-compose.md")).unwrap();
+    let manual = fs::read_to_string(format!("{ROOT}/docs/cell/from-compose.md")).unwrap();
     let mut edits = manual.lines().filter(|line| line.starts_with("sed "));
     let mut edit =
         || said(Command::new("sh").args(["-c", edits.next().unwrap()]).current_dir(&folder)).out();

@@ -24,8 +24,11 @@ fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Returns the variables that the manual lists as different, as a regular expression. The scripts compare all others.
 fn documented_variables() -> String {
-    let manual =
-        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/from-slurm.md")).unwrap();
+    let manual = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/reference/slurm-rules.md"
+    ))
+    .unwrap();
     let rows = manual.lines().filter(|line| line.starts_with("| `SLURM"));
     let names = rows.flat_map(|row| row.split('|').nth(1).unwrap().split('`').skip(1).step_by(2));
     names.collect::<Vec<_>>().join("|").replace('*', "[A-Z_]*")

@@ -6,7 +6,7 @@ node() { scontrol show hostnames "$SLURM_JOB_NODELIST" | sed -n "$(($1 + 1))p"; 
 # Prints the index of the node on which it runs.
 here() { echo $(($(scontrol show hostnames | grep -nx "$SLURMD_NODENAME" | cut -d: -f1) - 1)); }
 
-# Prints Slurm's variables, except those in the table of docs/from-slurm.md. Values that depend on the site are masked.
+# Prints Slurm's variables, except those in the table of docs/reference/slurm-rules.md. Values that depend on the site are masked.
 variables() {
     local masked='JOB_?ID|NODELIST|NODENAME|SUBMIT_DIR|SUBMIT_HOST|JOB_UID|JOB_GID|JOB_USER|IPADDR|COMM_HOST'
     env | grep -E '^(SLURM|SRUN)' | grep -Ev "^($DOCUMENTED_VARIABLES)=" | sed -E "s/($masked)=.+/\1=set/" | sort

@@ -1,6 +1,6 @@
 # Runs `fauxmaster kube record` in the cluster, and writes one file per day to a volume. This file needs the account in
 # ../recorder.yaml, and is in its own folder so that `kubectl apply -f deploy/kubernetes` skips it.
-# See docs/kubernetes-history.md.
+# See docs/reference/kube-recordings.md.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

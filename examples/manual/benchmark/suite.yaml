@@ -1,6 +1,6 @@
 title: VMs on my hosts
 version: 1
-statistics: paired
+statistics: paired-v3
 share: 1%
 seeds: 5
 policies: [shape-fit-2, kube-1.34]

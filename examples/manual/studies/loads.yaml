@@ -2,7 +2,7 @@ version: 2
 run: replay
 options: { trace: "part:100,seed=${seed}:google-2011-4h", start: empty }
 vary:
-  policy: [borg-hybrid, kube-default, random-fit]
+  policy: [shape-fit-2, kube-1.34, random-fit]
   offered-load: [0.9, 0.95]
 seeds: 5
 metrics: [cpu_waiting]

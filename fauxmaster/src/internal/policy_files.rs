@@ -61,7 +61,7 @@ fn loader(name: &str) -> anyhow::Result<&'static dyn Loader> {
     LOADER.get().copied().with_context(|| {
         format!(
             "{name}: this build cannot run a policy in Python: use the commands `fauxmaster` and `experiments` that \
-             `pip install ./python` provides, and put their folder first in the PATH (see docs/own-scheduler.md)"
+             `pip install ./python` provides, and put their folder first in the PATH (see docs/own-policy.md)"
         )
     })
 }

@@ -23,7 +23,7 @@ pub(super) const WARM_UP: TimeArg = TimeArg(Duration::from_micros(Options::WARM_
 /// no time would never conflict.
 const OMEGA_DECISION_TIME: &str = "job=100ms,task=5ms";
 
-/// The values of [`Preset::Google2011`]; `docs/validation.md` has the fit and its errors.
+/// The values of [`Preset::Google2011`]; `docs/reference/validation.md` has the fit and its errors.
 const GOOGLE_2011_DECISION_TIME: &str = "job=500ms,task=1ms";
 const GOOGLE_2011_RATIO: &str = "cpu=0.86,ram=0.8";
 

@@ -2,7 +2,7 @@
 //!
 //! Both have to run the same tasks on the same machines between any two events. The two break ties by
 //! different random numbers, so workloads have either one machine, or machines and priorities that
-//! all differ. The replay has the master's rules; `docs/validation.md` lists the differences that are left.
+//! all differ. The replay has the master's rules; `docs/reference/validation.md` lists the differences that are left.
 
 use std::collections::BTreeMap;
 

@@ -35,7 +35,7 @@ fn queue(job_count: usize, seed: u64) -> Site {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "the numbers of docs/validation.md")]
+#[expect(clippy::print_stdout, reason = "the numbers of docs/reference/validation.md")]
 fn waits_are_those_of_erlang_c() {
     let (site, (probability, mean_s)) = (queue(60_000, 1), erlang_c());
     for policy in ["borg-hybrid", "kube-default"] {
@@ -65,7 +65,7 @@ fn waits_are_those_of_erlang_c() {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "the numbers of docs/validation.md")]
+#[expect(clippy::print_stdout, reason = "the numbers of docs/reference/validation.md")]
 fn bootstrap_intervals_cover_the_true_wait_however_many_resamples_there_are() {
     let plain = Options::new(Policy::by_name("best-fit").unwrap(), Accounting::Limits);
     let options = Options { warm_up_us: 0, sample_every_us: 1 << 50, ..plain };

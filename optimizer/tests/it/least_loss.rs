@@ -1,6 +1,6 @@
 //! Compares the search of `least-loss+optimizer` with the proven optimum of the same objective, on small moments of replays.
 //!
-//! With `--no-capture`, the test prints the numbers of `docs/least-loss.md`.
+//! With `--no-capture`, the test prints the numbers of `docs/reference/least-loss.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

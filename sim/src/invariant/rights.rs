@@ -1,6 +1,6 @@
 //! Nothing is done for whom it may not be done, and nobody is forbidden what they may do.
 //!
-//! The rights are written here once more, from `docs/running-a-cell.md` and `docs/security.md`.
+//! The rights are written here once more, from `docs/cell/running-a-cell.md` and `docs/cell/security.md`.
 //! [`belonging`](super::belonging) checks who is given a key.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,15 @@
+version: 2
+run: replay
+options:
+  trace: kube-history:examples/kube-history/shop.jsonl.gz
+  sample-every: 10s
+  queue: policy # each scheduler keeps its own queue, as in a real cluster
+vary:
+  scheduler:
+    recorded: { recorded: true }
+    kube-1.34: { policy: kube-1.34 }
+    MostAllocated: { policy: kube-1.34-most-allocated }
+    shape-fit-2: { policy: shape-fit-2 }
+seeds: 5
+tables:
+  - { name: nodes, metric: [nodes_in_use, cpu_waiting] }

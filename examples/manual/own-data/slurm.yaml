@@ -1,0 +1,12 @@
+version: 2
+run: replay
+options:
+  trace: sacct:examples/manual/own-data/synthetic-sinfo.txt,examples/manual/own-data/synthetic-sacct.txt
+vary:
+  scheduler:
+    recorded: { recorded: true }
+    slurm: { queue: slurm, policy: shape-fit-2 }
+    fcfs: { queue: fcfs, policy: shape-fit-2 }
+seeds: 1
+tables:
+  - { name: waits, metric: [wait_s.mean, wait_s.max] }
