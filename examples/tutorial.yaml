@@ -17,7 +17,7 @@ notes: caption
 figures:
   - { name: waiting, x: offered-load, metric: cpu_waiting }
 tables:
-  - name: why
+  - name: waits
     only: { offered-load: 0.95 }
-    metric: { Initial tasks not placed: initial_tasks_left, Later waits (task-hours): task_hours_waited }
+    metric: { Initial tasks left waiting: initial_tasks_left, Later waits (task-hours): task_hours_waited }
 quick: { options: { trace: "part:60:google-2011-4h", until: 90m }, seeds: 2 }

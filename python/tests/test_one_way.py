@@ -77,15 +77,15 @@ def test_each_release_in_the_changelog_begins_with_what_to_do():
     ("name", "taught", "other"),
     [
         ("fauxmaster", ["replay", "removable"], ["compact", "kube-check"]),
-        ("experiments", ["run", "benchmark", "why"], ["replay", "compare", "gap", "gpu"]),
+        ("experiments", ["run", "benchmark", "why"], ["paper", "replay", "compare", "gap", "gpu"]),
         ("optimizer", ["compact", "repack"], ["pareto", "replay"]),
     ],
 )
 def test_the_help_lists_the_taught_commands_before_the_others(name, taught, other):
     text = short_help(name)
-    first = re.findall(r"(?m)^  (\S+)", text.partition("More commands:")[0])
+    first, more = (re.findall(r"(?m)^  (\S+)", part) for part in text.split("More commands:"))
     assert first[0] == taught[0] and set(taught) <= set(first)
-    assert set(other) <= set(listed_under("More commands", text))
+    assert set(other) <= set(more)
 
 
 def test_the_policies_of_the_guide_come_first_in_the_help_and_on_a_terminal(script, tmp_path):

@@ -1,6 +1,6 @@
 version: 2
 run: replay
-options: { trace: "part:100,seed=${seed}:google-2011-4h", start: empty }
+options: { trace: "part:100,seed=${seed}:google-2011-4h", start: empty, accounting: limits }
 vary:
   policy: [shape-fit-2, kube-1.34, random-fit]
   offered-load: [0.9, 0.95]

@@ -8,7 +8,12 @@ pub(super) const LAYOUT: Layout = Layout {
         Group { heading: "Get traces and check results", common: "traces verify", other: "" },
         Group {
             heading: "More commands",
-            common: "gather work schema paper fidelity replay compare gpu gap ablation",
+            common: "gather work schema paper fidelity ablation",
+            other: "",
+        },
+        Group {
+            heading: "Earlier commands, for which you can use `run` or `benchmark`",
+            common: "replay compare gpu gap",
             other: "",
         },
     ],

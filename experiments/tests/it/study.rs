@@ -32,7 +32,7 @@ fn the_example_of_the_manual_gives_the_numbers_of_single_replays() {
     let site = Site::new(&study.replace("metrics: [cpu_waiting]", ""));
     assert!(site.run("run study.yaml --out out").contains("30 runs, 0 of them done before"));
     assert!(site.read("out/results.csv").starts_with("policy,offered-load,seed,metric,value\n"));
-    let line = "--trace=part:100,seed=2:google-2011-4h --queue=fifo --start=empty --policy=random-fit --offered-load=0.95 --seed=2";
+    let line = "--trace=part:100,seed=2:google-2011-4h --queue=fifo --start=empty --accounting=limits --policy=random-fit --offered-load=0.95 --seed=2";
     let matches = fauxmaster::measure::Command::Replay.parser().get_matches_from(line.split(' '));
     let mut shape: fauxmaster::scenario::ReplayShape =
         clap::FromArgMatches::from_arg_matches(&matches).unwrap();

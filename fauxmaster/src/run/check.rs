@@ -253,7 +253,7 @@ impl Run {
         );
         ensure!(
             self.offered_load.len() < 2,
-            "--offered-load takes one value here; `experiments replay` takes several"
+            "--offered-load takes one value here; a study (`experiments run`) can vary it"
         );
         if !self.offered_load.is_empty() {
             work.check_offered_load(self.initial_state()).context("--offered-load")?;

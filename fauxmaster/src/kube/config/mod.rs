@@ -99,7 +99,7 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
         );
         anyhow::ensure!(
             policy.is_ok() || !name.contains(','),
-            "{name}: one run takes one policy; `experiments replay --policies` compares several"
+            "{name}: one run takes one policy; a study (`experiments run`) compares several"
         );
         return Ok(policy?);
     };
