@@ -10,7 +10,7 @@ import numpy as np
 import fauxmaster as fm
 
 TUNING = ["google-packing", "vm"]
-TEST = ["large", "services"]
+TEST = ["drift", "services"]
 
 
 def blend(weight):

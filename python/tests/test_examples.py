@@ -54,7 +54,7 @@ def test_a_small_version_of_the_study_of_reclamation_shows_the_savings(tmp_path:
     [
         ("carbon", "Carbon, kg CO₂"),
         ("fair", "fair: 295 of 303 users got all"),
-        ("search", "tuned: the weight 0.5 is"),
+        ("search", "tuned: the weight 1.0 is"),
     ],
 )
 def test_an_example_that_no_page_runs_prints_its_result(name: str, expected: str, tmp_path: Path) -> None:
