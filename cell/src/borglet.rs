@@ -339,7 +339,7 @@ mod tests {
         let fence = Fence { term: 2, generation: 77 };
         let wanted =
             Wanted { fence, base: Some(70), tasks: vec![task], gone: vec![Incarnation(8)] };
-        let bytes = postcard::to_stdvec(&wanted).unwrap();
+        let bytes = postcard::to_vec(&wanted).unwrap();
         assert_eq!(postcard::from_bytes::<Wanted>(&bytes), Ok(wanted));
 
         let exit = ExitCause::StartFailed { reason: "no such program".to_owned() };
@@ -364,7 +364,7 @@ mod tests {
             capacity: MachineCapacity { cpu_milli: 32_000, ..MachineCapacity::default() },
             tasks: vec![report(ReportedState::Running), report(ReportedState::Exited(exit))],
         };
-        let bytes = postcard::to_stdvec(&report).unwrap();
+        let bytes = postcard::to_vec(&report).unwrap();
         assert_eq!(postcard::from_bytes::<Report>(&bytes), Ok(report));
     }
 

@@ -67,7 +67,7 @@ pub enum EntryError {
 /// Never: every entry can be written.
 #[must_use]
 pub fn encode(entry: &Entry) -> Vec<u8> {
-    postcard::to_extend(entry, vec![format_of(entry)]).expect("an entry can be written")
+    postcard::to_vec(&(format_of(entry), entry)).expect("an entry can be written")
 }
 
 /// Decodes an entry.

@@ -55,7 +55,7 @@ impl Checkpoint {
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("a checkpoint can be written")
+        postcard::to_vec(self).expect("a checkpoint can be written")
     }
 
     /// Decodes the checkpoint at an index. Returns the addresses of replicas, and the state.

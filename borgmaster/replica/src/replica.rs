@@ -460,7 +460,7 @@ impl Replica {
         if index.is_multiple_of(HASH_EVERY) {
             let hash = self.state().hash();
             self.hashes.have(index, hash);
-            let bytes = postcard::to_allocvec(&(index, hash)).expect("a hash can be written");
+            let bytes = postcard::to_vec(&(index, hash)).expect("a hash can be written");
             for to in self.node.members().voters.clone() {
                 if to != self.node.id() {
                     self.node.tell(to, bytes.clone());

@@ -68,7 +68,7 @@ mod tests {
     fn a_message_is_no_hash_for_older_versions() {
         assert_eq!(read(&message(2)), Some(2));
         postcard::from_bytes::<(u64, u128)>(&message(2)).unwrap_err();
-        let hash = postcard::to_allocvec(&(u64::MAX, u128::MAX)).unwrap();
+        let hash = postcard::to_vec(&(u64::MAX, u128::MAX)).unwrap();
         assert_eq!(read(&hash), None);
     }
 

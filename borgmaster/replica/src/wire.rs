@@ -59,7 +59,7 @@ pub enum WireError {
 
 impl Envelope {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        postcard::to_extend(self, vec![FORMAT]).expect("a message can be written")
+        postcard::to_vec(&(FORMAT, self)).expect("a message can be written")
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {

@@ -76,7 +76,7 @@ mod tests {
         let all: Vec<u8> = (0..=255).collect();
         for bytes in [&all[..], &[], b"\n\"\\"] {
             let blob = Blob::from(bytes);
-            let binary = postcard::to_allocvec(&blob).unwrap();
+            let binary = postcard::to_vec(&blob).unwrap();
             assert_eq!(postcard::from_bytes::<Blob>(&binary).unwrap(), blob);
             let text = serde_json::to_string(&blob).unwrap();
             assert_eq!(serde_json::from_str::<Blob>(&text).unwrap(), blob);

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use postcard::BufferFull;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
@@ -63,7 +64,7 @@ fn of(kind: Kind, record: &impl Serialize) -> u128 {
     match postcard::serialize_with_flavor(&record, &mut buffer) {
         Ok(()) => xxh3_128(&buffer.bytes[..buffer.len]),
         Err(_) => {
-            xxh3_128(&postcard::to_allocvec(&record).expect("records of a state can be written"))
+            xxh3_128(&postcard::to_vec(&record).expect("records of a state can be written"))
         }
     }
 }
@@ -77,11 +78,12 @@ struct Buffer {
 
 impl Flavor for &mut Buffer {
     type Output = ();
+    type PushError = BufferFull;
+    type FinalizeError = BufferFull;
 
     #[inline]
-    fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
-        let full = postcard::Error::SerializeBufferFull;
-        let to = self.bytes.get_mut(self.len..self.len + data.len()).ok_or(full)?;
+    fn try_extend(&mut self, data: &[u8]) -> Result<(), BufferFull> {
+        let to = self.bytes.get_mut(self.len..self.len + data.len()).ok_or(BufferFull)?;
         if data.len() <= 10 {
             for (to, from) in to.iter_mut().zip(data) {
                 *to = *from;
@@ -94,14 +96,13 @@ impl Flavor for &mut Buffer {
     }
 
     #[inline]
-    fn try_push(&mut self, data: u8) -> postcard::Result<()> {
-        let full = postcard::Error::SerializeBufferFull;
-        *self.bytes.get_mut(self.len).ok_or(full)? = data;
+    fn try_push(&mut self, data: u8) -> Result<(), BufferFull> {
+        *self.bytes.get_mut(self.len).ok_or(BufferFull)? = data;
         self.len += 1;
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), BufferFull> {
         Ok(())
     }
 }

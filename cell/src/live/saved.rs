@@ -131,7 +131,7 @@ pub enum SavedError {
     },
     /// The state is cut short or damaged.
     #[error("not a saved state")]
-    Malformed(#[source] postcard::Error),
+    Malformed,
     /// A part of the state contradicts another.
     #[error("the saved state contradicts itself: {0}")]
     Contradiction(String),
@@ -239,8 +239,8 @@ impl State {
     /// replicas that do not know the rules refuse it.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let bytes = self.rules.to_le_bytes().to_vec();
-        let mut bytes = postcard::to_extend(&self.saving(), bytes).expect("a state can be written");
+        let mut bytes = self.rules.to_le_bytes().to_vec();
+        postcard::to_extend(&self.saving(), &mut bytes).expect("a state can be written");
         if !self.has_rules_2() {
             bytes.truncate(bytes.len() - NOTHING_NEW.len());
         }
@@ -259,14 +259,14 @@ impl State {
     pub(super) fn from_bytes_under(newest: u32, bytes: &[u8]) -> Result<Self, SavedError> {
         let (format, rest) = bytes
             .split_first_chunk()
-            .ok_or(SavedError::Malformed(postcard::Error::DeserializeUnexpectedEnd))?;
+            .ok_or(SavedError::Malformed)?;
         let found = u32::from_le_bytes(*format);
         if found > newest {
             return Err(SavedError::TooNew { found, newest });
         }
         // Earlier versions wrote fewer fields. If a missing one was not empty, the hash tells.
         let whole = [rest, &NOTHING_NEW, &[0, 0, 0]].concat();
-        let saved: Saved = postcard::from_bytes(&whole).map_err(SavedError::Malformed)?;
+        let saved: Saved = postcard::from_bytes(&whole).map_err(|_| SavedError::Malformed)?;
         Self::from_saved_under(found, saved)
     }
 

@@ -39,8 +39,7 @@ impl<T: Serialize + DeserializeOwned> Buckets<T> {
     pub(crate) fn add(&mut self, bucket: u64, record: &T) -> Result<(), TraceError> {
         let Waiting { bytes, is_idle } = self.waiting.entry(bucket).or_default();
         let length = bytes.len();
-        *bytes =
-            postcard::to_extend(record, std::mem::take(bytes)).expect("a record can be encoded");
+        postcard::to_extend(record, bytes).expect("a record can be encoded");
         *is_idle = false;
         self.new_bytes += bytes.len() - length;
         if self.new_bytes > PERIOD_BYTES { self.end_period() } else { Ok(()) }

@@ -9,6 +9,8 @@ use std::io::{self, BufWriter, Read, Write};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use postcard::SerializerError;
+use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tempfile::NamedTempFile;
@@ -103,13 +105,11 @@ impl Folder {
         for number in 0..files.count() {
             io::copy(&mut files.open(number), &mut buffer)?;
         }
-        let is_encoded = postcard::to_io(&(seen, value), &mut buffer).is_ok();
-        // postcard drops the error of the disk, which writing the buffer meets again.
-        let summed = buffer.into_inner().map_err(io::IntoInnerError::into_error);
-        let written = summed.and_then(|summed| match is_encoded {
-            true => Ok(summed.hasher.digest128()),
-            false => Err(io::ErrorKind::InvalidData.into()),
-        });
+        let written = match postcard::serialize_with_flavor(&(seen, value), Encoded(buffer)) {
+            Ok(checksum) => Ok(checksum),
+            Err(SerializerError::PushError(error) | SerializerError::FinalizeError(error)) => Err(error),
+            Err(_) => Err(io::ErrorKind::InvalidData.into()),
+        };
         let stored = written.and_then(|checksum| {
             draft.write_all(&(checksum ^ name).to_le_bytes())?;
             Ok(draft.persist(self.entry(name)).map(drop)?)
@@ -167,6 +167,27 @@ impl Write for Summed<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
+    }
+}
+
+/// Lets postcard write to an entry. Its output is the checksum of all that the entry has got.
+struct Encoded<'a>(BufWriter<Summed<'a>>);
+
+impl Flavor for Encoded<'_> {
+    type Output = u128;
+    type PushError = io::Error;
+    type FinalizeError = io::Error;
+
+    fn try_push(&mut self, byte: u8) -> io::Result<()> {
+        self.0.write_all(&[byte])
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all(bytes)
+    }
+
+    fn finalize(self) -> io::Result<u128> {
+        Ok(self.0.into_inner()?.hasher.digest128())
     }
 }
 

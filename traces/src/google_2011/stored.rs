@@ -56,7 +56,7 @@ impl EventWriter {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        let bytes = postcard::to_stdvec(&self.batch).map_err(io::Error::other)?;
+        let bytes = postcard::to_vec(&self.batch).map_err(io::Error::other)?;
         self.batch.clear();
         self.room = self.room.checked_sub(bytes.len() as u64).ok_or(io::ErrorKind::FileTooLarge)?;
         self.file.write_all(&(bytes.len() as u64).to_le_bytes())?;

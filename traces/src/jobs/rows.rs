@@ -133,7 +133,7 @@ impl JobRows {
 }
 
 fn write(files: &mut Files, rows: &[JobRow]) -> Result<Block, TraceError> {
-    files.add_plain(&postcard::to_stdvec(rows).expect("rows can be encoded"))
+    files.add_plain(&postcard::to_vec(rows).expect("rows can be encoded"))
 }
 
 impl Extend<JobRow> for JobRows {

@@ -32,7 +32,7 @@ impl UsageIndex {
         window: u64,
         rows: &[UsageRow],
     ) -> Result<(), TraceError> {
-        let block = files.add_block(&postcard::to_stdvec(rows).expect("rows can be encoded"))?;
+        let block = files.add_block(&postcard::to_vec(rows).expect("rows can be encoded"))?;
         self.windows.insert(window, Window { row_count: rows.len() as u64, block });
         Ok(())
     }

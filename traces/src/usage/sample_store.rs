@@ -21,7 +21,7 @@ const SHARE_COUNT: usize = 256;
 const RUN_LENGTH: usize = 1 << 14;
 
 fn write(files: &mut Files, value: &impl Serialize) -> Result<Block, TraceError> {
-    files.add_plain(&postcard::to_stdvec(value).expect("samples can be encoded"))
+    files.add_plain(&postcard::to_vec(value).expect("samples can be encoded"))
 }
 
 fn read<T: DeserializeOwned>(files: &Files, block: &Block) -> Result<T, TraceError> {

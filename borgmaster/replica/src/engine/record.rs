@@ -16,7 +16,8 @@ pub const FORMAT: u32 = 1;
 /// Never: every record can be written.
 #[must_use]
 pub fn seal(record: &impl Serialize) -> Vec<u8> {
-    let mut bytes = postcard::to_extend(record, vec![0; 8]).expect("a record can be written");
+    let mut bytes = vec![0; 8];
+    postcard::to_extend(record, &mut bytes).expect("a record can be written");
     let checksum = xxh3_64(&bytes[8..]);
     bytes[..8].copy_from_slice(&checksum.to_le_bytes());
     bytes

@@ -61,7 +61,7 @@ impl Node {
                 if members.contains(*id) || *id == 0 {
                     return Err(Refused::Membership("this replica takes part already"));
                 }
-                context = postcard::to_allocvec(&(id, address)).expect("it can be written");
+                context = postcard::to_vec(&(id, address)).expect("it can be written");
                 vec![single(*id, ConfChangeType::AddLearnerNode)]
             }
             Membership::Promote { id } => {
