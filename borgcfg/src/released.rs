@@ -2,7 +2,7 @@
 //!
 //! The words are copies of what those releases send, so they stay as they are when today's master rewords a cause.
 
-use cell::internal::Cause;
+use cell::live::view::cause::Cause;
 use cell::live::view::{PhaseKind, TaskStatus};
 
 /// Returns the cause that an old master's sentence stands for. Only the causes that a client acts on are recognised.

@@ -1,6 +1,7 @@
 //! Lists of tasks in which each task has its additions, such as its typed cause.
 
-use cell::internal::{Cause, ExtendedTaskStatus, LastRunStatus};
+use cell::live::view::cause::Cause;
+use cell::live::view::extended::{ExtendedTaskStatus, LastRunStatus};
 use cell::live::view::{Filter, TaskStatus};
 use client::{Client, Error, ExtendedList};
 use serde::Serialize;

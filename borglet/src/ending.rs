@@ -5,7 +5,7 @@ use std::path::Path;
 
 use borglet_init::{EXIT_FILE, Exit, RUN_FILE, Run, TERMINATED_FILE};
 use cell::borglet::ExitCause;
-use cell::internal::{CellFault, EndFacts};
+use cell::ending::{CellFault, EndFacts};
 
 use crate::container::Contained;
 use crate::disk;

@@ -31,7 +31,7 @@ use anyhow::{Context, bail, ensure};
 use cell::Bytes;
 use cell::borglet::{ExitCause, Incarnation, WantedTask};
 use cell::container::{ContainerSpec, SecretSpec};
-use cell::internal::EndFacts;
+use cell::ending::EndFacts;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use borglet_agent::{Action, Agent, Config, Found, FoundState, Input, TaskEvent};
 use borglet_init::Exit;
 use cell::borglet::{Details, ExitCause, Incarnation, MachineCapacity, Usage, WantedTask};
-use cell::internal::{CellFault, EndFacts};
+use cell::ending::{CellFault, EndFacts};
 use proto::link::{FromMachine, MasterMessage};
 use proto::node::{MachineUsage, TaskUsage};
 use tokio::sync::{mpsc, watch};

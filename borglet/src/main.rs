@@ -91,7 +91,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use callers::{Door, Fair, Incoming, Listener};
 use cell::borglet::{FORMAT, FORMAT_ATTRIBUTE, TASK_ADDRESS_ATTRIBUTE};
-use cell::internal::NAME_ATTRIBUTE;
+use cell::live::gpu_only::NAME_ATTRIBUTE;
 use cell::quantity::Scalar;
 use cell::spec::MachineSpec;
 use cell::{Bytes, MilliCpu};

@@ -15,7 +15,7 @@ use anyhow::{Context, anyhow};
 use borglet_init::{Exit, Run};
 use cell::borglet::ExitCause;
 use cell::container::variable;
-use cell::internal::EndFacts;
+use cell::ending::EndFacts;
 use rustix::process::{Pid, Signal};
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;

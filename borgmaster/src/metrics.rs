@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use borgmaster_replica::replica::Replica;
 use borgmaster_web::{Leadership, Load, Snapshot};
 use cell::borglet::ExitCause;
-use cell::internal::ClosureReason;
+use cell::live::closure::ClosureReason;
 use cell::live::view::{PhaseKind, PlanningStatus};
 use cell::live::{Amounts, DeathCause, Event, EvictCause, State, TaskStep, Timestamp, What};
 use monitoring::metrics::{

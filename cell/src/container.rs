@@ -485,6 +485,12 @@ pub(crate) fn in_range(field: &str, value: u64, min: u64, max: u64) -> Result<()
     Err(SpecError::new(field, format!("{value} is not in {min}..={max}")))
 }
 
+/// Returns whether a path lies in a folder of which every task has its own, so that a task cannot see the machine's files there.
+#[must_use]
+pub fn is_hidden_from_tasks(path: &std::path::Path) -> bool {
+    ["/tmp", "/var/tmp", "/dev/shm"].iter().any(|private| path.starts_with(private))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -49,12 +49,10 @@ pub mod container;
 pub mod cost;
 mod cow;
 pub mod directory;
-mod ending;
+pub mod ending;
 pub mod file;
-mod host_list;
+pub mod host_list;
 mod id;
-#[doc(hidden)]
-pub mod internal;
 mod job;
 pub mod kube;
 pub mod live;

@@ -12,7 +12,7 @@ mod builder;
 mod extended;
 pub(crate) mod run;
 mod scale;
-pub(crate) mod script;
+pub mod script;
 mod service;
 
 use std::collections::{BTreeMap, BTreeSet};

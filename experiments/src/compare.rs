@@ -9,7 +9,7 @@ use std::num::NonZeroUsize;
 use std::sync::mpsc;
 
 use anyhow::Context;
-use fauxmaster::internal::find_policy;
+use fauxmaster::kube::config::find_policy;
 use fauxmaster::report::{CompactReport, MachineFill, PackReport};
 use fauxmaster::{CompactError, CompactOptions, PackOptions, QueueChoice};
 use scheduler::QueueOrder;

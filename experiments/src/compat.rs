@@ -2,8 +2,8 @@
 
 use clap::ValueEnum;
 use fauxmaster::args::{AccountingName, QueueName, RatioArg};
-use fauxmaster::internal::RunConfig;
 use fauxmaster::replay::ReplayArgs;
+use fauxmaster::run::RunConfig;
 use fauxmaster::scenario::ScenarioArgs;
 use fauxmaster::work::Work;
 use replay::Scenario;
@@ -61,7 +61,6 @@ pub struct ReplayFlags {
 /// All that decides the results. A manifest that lacks a setting means its default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, clap::Args)]
 #[command(mut_arg("queue", fauxmaster::scenario::DisciplineArg::extend))]
-#[non_exhaustive]
 pub struct ReplaySettings {
     /// How the replays begin and end.
     #[command(flatten)]
@@ -146,7 +145,6 @@ impl From<&ReplayDesign> for ReplayFlags {
     }
 }
 
-#[doc(hidden)]
 impl ReplayPlan {
     pub fn new(flags: ReplayFlags) -> Result<Self, ReplayError> {
         Self::of(flags.into())
@@ -184,6 +182,40 @@ pub fn replay_with(settings: ReplaySettings, report: &ReportArgs) -> anyhow::Res
         &ReplayPlan::of(settings)?,
         report,
         &Default::default(),
-        fauxmaster::internal::Detail::Piped,
+        fauxmaster::detail::Detail::Piped,
     )
+}
+
+/// Replays a trace under each policy and writes a report, as `experiments replay` does. Progress and results are printed.
+///
+/// # Errors
+/// If an option is wrong, the trace cannot be read, or the report cannot be written.
+pub fn replay_design(
+    design: crate::replay::design::ReplayDesign,
+    report: &crate::program::ReportArgs,
+    detail: fauxmaster::detail::DetailArgs,
+) -> anyhow::Result<()> {
+    crate::program::run_replays(
+        &crate::replay::ReplayPlan::of_design(design.resolved()?)?,
+        report,
+        &Default::default(),
+        detail.detail(report.json),
+    )
+}
+
+/// Verifies the comparison in `folder` as `experiments verify` does, and returns the outcome of each file by its name.
+///
+/// # Errors
+/// If the folder holds no comparison, the trace has changed, or a flag is not known any more.
+pub fn verify_comparison(
+    folder: &std::path::Path,
+    threads: Option<std::num::NonZeroUsize>,
+    progress: &(dyn Fn(crate::run::Progress<'_>) + Sync),
+    note: &dyn Fn(&str),
+) -> anyhow::Result<Vec<(String, crate::verify::Outcome)>> {
+    let repetition = crate::report::repeat::<crate::compare::Laboratory<traces::Trace>>(
+        folder, threads, progress, note,
+    )?;
+    let verification = crate::report::verify(folder, repetition);
+    Ok(verification.checks().map(|check| (check.name.clone(), check.outcome)).collect())
 }

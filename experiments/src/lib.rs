@@ -37,7 +37,7 @@
 //! - [`fidelity`]: a workload on a live cell, against a replay or a simulated cell.
 //!
 //! [`program`]: the command line of all this, also for programs that add a policy of their own.
-//! [`internal`]: what other crates of this workspace need. `compat`: released types that nothing here uses.
+//! `compat`: released types that nothing here uses.
 //!
 //! Source: Borg (EuroSys '15) §5.1 (cell compaction, 11 trials, 90th percentile).
 
@@ -46,8 +46,7 @@ pub mod agreement;
 pub mod answer;
 pub mod chart;
 pub mod compare;
-#[doc(hidden)]
-mod compat;
+pub mod compat;
 mod explorer;
 pub mod fidelity;
 pub mod fill;
@@ -55,7 +54,6 @@ pub mod folder;
 mod gap;
 pub mod gpu;
 pub mod host;
-pub mod internal;
 mod interrupt;
 pub mod manifest;
 pub mod number;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use cell::Band;
-use fauxmaster::internal::find_policy;
+use fauxmaster::kube::config::find_policy;
 use fauxmaster::stats::Verdict;
 use scheduler::UsageRatio;
 use serde::Serialize;

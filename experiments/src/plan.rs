@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use fauxmaster::PENDING_ALLOWANCE;
 use fauxmaster::args::RatioArg;
-use fauxmaster::internal::find_policy;
+use fauxmaster::kube::config::find_policy;
 use scheduler::{Accounting, Policy, UnknownPolicy, UsageRatio};
 use serde::{Deserialize, Serialize};
 
@@ -181,7 +181,7 @@ pub enum System {
 
 impl System {
     fn of(policy: &Policy) -> Self {
-        use scheduler::internal::System;
+        use scheduler::policy::System;
         match policy.abilities().system {
             System::Borg => Self::Borg,
             System::Kubernetes => Self::Kubernetes,

@@ -91,7 +91,6 @@ pub fn figures(results: &Results) -> Vec<Figure> {
 
 /// Colours of policies. A policy's colour follows from its name, so it is the same in all reports.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Palette {}
 
 impl Palette {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::find_policy;
+use fauxmaster::kube::config::find_policy;
 use fauxmaster::measure::program_hash;
 use replay::Options;
 use serde::de::DeserializeOwned;

@@ -19,7 +19,6 @@ pub(crate) const ORIGIN: &str = "https://raw.githubusercontent.com";
 
 /// The option that names the data folder.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[non_exhaustive]
 pub struct DataArgs {
     /// Data folder, which holds the downloaded public traces
     ///

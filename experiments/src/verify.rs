@@ -81,7 +81,6 @@ pub fn check_trace<F>(manifest: &Manifest<F>, found: &str) -> Result<(), TraceCh
 
 /// Result of comparing a file, which tells data from how it is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Outcome {
     /// What comparing the bytes has found.
     Bytes(Finding),

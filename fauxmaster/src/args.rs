@@ -5,7 +5,6 @@ use std::str::FromStr;
 use anyhow::{Context, bail, ensure};
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use scheduler::{Accounting, Examine, Policy, QueueOrder, Speed, UsageRatio};
-#[doc(hidden)]
 pub use terminal::usage_line;
 use traces::{ReadOptions, Trace, Workload};
 

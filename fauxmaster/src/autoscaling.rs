@@ -5,7 +5,6 @@ use replay::{Autoscaled, Efficiency, LimitsRule, ScaleRule};
 use serde::{Deserialize, Serialize};
 use terminal::{grouped, percent, table};
 
-#[doc(hidden)]
 pub use crate::compat::caveats;
 
 /// A rule for the number of tasks.

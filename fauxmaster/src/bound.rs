@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use cell::{Cell, GpuRequest, JobId, Resources, TaskId};
-use scheduler::internal::{ClusterResource, machine_limit};
+use scheduler::state::rule_summary::{ClusterResource, machine_limit};
 use scheduler::{Accounting, Slot};
 
 /// The total that a workload asks for, without the tasks that may stay pending.

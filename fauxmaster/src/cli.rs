@@ -1,4 +1,3 @@
 //! Earlier home of what the crate `terminal` does now.
 
-#[doc(hidden)]
 pub use terminal::{complain, json, run, say};

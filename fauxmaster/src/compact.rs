@@ -27,8 +27,8 @@ use std::time::Instant;
 
 use cell::{Attributes, Capacity, Cell, JobKind, Strength, TaskId};
 use rayon::prelude::*;
+use replay::fewest::clearly_fewer;
 use replay::fewest::{search, search_thoroughly};
-use replay::internal::clearly_fewer;
 use scheduler::{Accounting, PassOptions, PendingLimit, Plan, Policy, Slot, Snapshot, Speed, pass};
 use traces::Trace;
 use warnings::Warning;
@@ -128,7 +128,7 @@ struct Trial {
 
 /// What a trial's packing on its fewest machines costs.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Costs {
+pub struct Costs {
     /// The mean share of a job on one machine.
     pub spread: Option<f64>,
     /// CPU time for each task.
@@ -185,7 +185,10 @@ pub fn compact(
 }
 
 /// Does the same by other rules. The costs are those of the first trial, and censored if any is.
-pub(crate) fn compact_by(
+///
+/// # Errors
+/// If the options make no sense, or the workload does not fit.
+pub fn compact_by(
     trace: &Trace,
     options: &CompactOptions,
     rules: CompactRules,
@@ -654,6 +657,12 @@ fn fitting_machines(cell: &Cell, tasks: &[TaskId]) -> Vec<usize> {
         })
     };
     tasks.iter().map(&mut judge).collect()
+}
+
+/// Returns the number of jobs whose hard rules a compaction makes soft, unless it keeps constraints.
+#[must_use]
+pub fn softened_job_count(trace: &Trace) -> usize {
+    soften_large_jobs(&trace.cell, &workload::from_scratch(trace)).1
 }
 
 #[cfg(test)]

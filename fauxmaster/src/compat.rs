@@ -200,7 +200,6 @@ impl ReplayArgs {
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[command(mut_args(with_help))]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ScenarioArgs {
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -240,7 +239,6 @@ pub struct ScenarioArgs {
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[command(mut_args(with_help))]
 #[serde(default)]
-#[non_exhaustive]
 pub struct QueueArgs {
     #[command(flatten)]
     #[serde(skip_serializing_if = "DisciplineArg::is_none")]
@@ -268,7 +266,6 @@ pub struct QueueArgs {
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[command(mut_args(with_help))]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SchedulersArgs {
     #[arg(long, value_name = "N|monolithic")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -544,7 +541,6 @@ reads_other_options!(Given, DisciplineArg);
 
 /// It has the options of [`RunConfig`], so that it reads the matches of [`crate::measure::Command::parser`].
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ReplayShape {
     pub scenario: ScenarioArgs,
     pub trace: String,

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 
 use terminal::counted;
-use traces::internal::ExtendedDoctor;
+use traces::ExtendedDoctor;
 use traces::{Finding, FindingKind};
 use warnings::Note;
 

@@ -115,3 +115,9 @@ impl Focus {
         all.map(|it| it.join(".").trim_end_matches(".value").to_owned()).collect()
     }
 }
+
+/// Returns the names of the metrics that suit a trace, beside [`main_metrics`](crate::measure::main_metrics).
+#[must_use]
+pub fn metrics_for(input: &crate::measure::Input, resamples: bool) -> Vec<String> {
+    input.history().map_or(Vec::new(), |it| Focus::names_for(it, resamples))
+}

@@ -30,7 +30,7 @@
 //!   a trace.
 //! - [`program`]: the command line of all this, also for programs that add a policy of their own.
 //! - [`args`] and [`cli`]: what the command lines of this workspace have in common. `ordered`: one more order.
-//! - [`internal`]: what other crates of this workspace need. `compat`: released types that nothing here uses.
+//! - `compat`: released types that nothing here uses.
 //!
 //! Source: Borg (EuroSys '15) §3.1 ("Fauxmaster"), §5.1 (cell compaction).
 
@@ -38,20 +38,22 @@ pub mod args;
 pub mod autoscaling;
 pub mod checkpoint;
 pub mod cli;
-pub mod internal;
+pub mod interrupt;
 pub mod kube;
 pub mod live;
 pub mod measure;
-mod metered;
+pub mod metered;
 pub mod metrics;
 pub mod notes;
+pub mod policy_files;
 pub mod program;
+pub mod progress;
 pub mod reading;
 pub mod records;
 pub mod replay;
 pub mod report;
 pub mod scenario;
-mod skewed_interval;
+pub mod skewed_interval;
 pub mod stats;
 pub mod table;
 pub mod transform;
@@ -59,18 +61,17 @@ pub mod work;
 pub mod workload;
 
 mod bound;
-mod compact;
-#[doc(hidden)]
+pub mod compact;
 mod compat;
-mod detail;
-mod focus;
+pub mod detail;
+pub mod focus;
 mod inflate;
 mod operations;
-mod ordered;
+pub mod ordered;
 mod pack;
 mod placements;
-mod run;
-mod units;
+pub mod run;
+pub mod units;
 
 pub use compact::{
     CompactError, CompactOptions, CompactRules, Compaction, MachineOrder, PENDING_ALLOWANCE,

@@ -8,8 +8,9 @@ use scheduler::Policy;
 use scheduler::kube::Release;
 use serde::Serialize;
 use serde_json::{Map, Value};
-use traces::internal::{ExtendedDoctor, ExtendedTrace, Notes};
+use traces::trace::ExtendedTrace;
 use traces::{Concerns, Finding, FindingKind, Trace};
+use traces::{ExtendedDoctor, Notes};
 use warnings::{Note, Spelling, Warning};
 
 use crate::cli::complain;
@@ -26,7 +27,6 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
 }
 
 /// Returns all notes in the words of a front end. This is unstable.
-#[doc(hidden)]
 #[must_use]
 pub fn spelled(extended: &ExtendedTrace, spelling: Spelling) -> Vec<String> {
     lines(&extended.trace, extended.doctor(), &[], Start::Empty, spelling)
@@ -69,7 +69,6 @@ fn lines(
 
 /// Returns the lines of a doctor. A data frame of Python has no file that its user knows of, so its lines name no path,
 /// and leave out what only repeats the frame. This is unstable.
-#[doc(hidden)]
 #[must_use]
 pub fn spelled_lines(doctor: &ExtendedDoctor, spelling: Spelling) -> Vec<String> {
     let keeps_names = |mapping: &str| {

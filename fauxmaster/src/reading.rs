@@ -2,7 +2,7 @@
 
 use clap::Args;
 use traces::Reading;
-use traces::internal::{input_path, note_input};
+use traces::input::{input_path, note_input};
 
 /// Reads a file that an option names, so that a study can list the file and substitute its stored copy.
 pub(crate) fn read_input(path: &str) -> std::io::Result<Vec<u8>> {
@@ -13,7 +13,6 @@ pub(crate) fn read_input(path: &str) -> std::io::Result<Vec<u8>> {
 
 /// What a table of jobs does not say itself.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TableArgs {
     /// Machines to simulate, such as 135:cpu=48,ram=376Gi,gpu=8.
     ///
@@ -59,7 +58,6 @@ impl TableArgs {
 
 /// How a trace is read over time.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct WindowArgs {
     /// Machines and columns.
     #[command(flatten)]

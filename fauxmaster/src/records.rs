@@ -10,7 +10,6 @@ use user_files::{OutputFile, check_output};
 
 /// A CSV file in the making. Dropped before [`CsvFile::finish`], it leaves nothing behind, unless a checkpoint refers to it.
 /// This is unstable.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct CsvFile {
     path: PathBuf,
@@ -83,7 +82,7 @@ impl CsvFile {
 
         let path = self.path.with_added_extension("draft");
         let file = check_output(&path).and_then(|()| match length {
-            Some(length) => traces::internal::cut(&path, length),
+            Some(length) => traces::export::tables_2011::cut(&path, length),
             None => File::create(&path),
         });
         let file = file.with_context(|| cannot_write(&self.path))?;

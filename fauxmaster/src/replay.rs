@@ -5,7 +5,6 @@ use terminal::{grouped, percent, table};
 use traces::sample::Sample;
 
 use crate::autoscaling::of_autoscaled;
-#[doc(hidden)]
 pub use crate::compat::ReplayArgs;
 pub use crate::run::choices::{AfterEvictionName, ChildrenName, NeverRanName, ReclaimName};
 pub use crate::run::values::{AwayArg, FactorArg, ShareArg, TimeArg};

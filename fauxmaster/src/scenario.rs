@@ -1,6 +1,5 @@
 //! The values of the options that say how a replay begins and who decides in it.
 
-#[doc(hidden)]
 pub use crate::compat::{
     ACCOUNTING_HELP, DisciplineArg, Given, QueueArgs, ReplayShape, ScenarioArgs, SchedulersArgs,
 };

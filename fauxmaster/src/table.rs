@@ -3,7 +3,6 @@
 use scheduler::Snapshot;
 use scheduler::why::{Explanation, InKubernetes};
 use terminal::{Table, counted};
-#[doc(hidden)]
 pub use terminal::{grouped, percent, table};
 
 use crate::compact::{CompactRules, MachineOrder};

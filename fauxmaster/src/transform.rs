@@ -35,7 +35,6 @@ const BUCKET_CLONES: usize = 4;
 
 /// A change to the workload before it is compacted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Transform {
     /// The workload as it is.
     #[default]
@@ -92,7 +91,6 @@ impl fmt::Display for Transform {
 
 /// The options of a compaction beside its [shape](crate::args::CompactShape).
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct TransformArgs {
     /// Transform the workload as in the Borg paper's experiments.
     ///
@@ -129,7 +127,6 @@ impl TransformArgs {
 
 /// The result of compacting a changed workload.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Transformed {
     /// Machines and bounds of all cells together; the other counts are those of the first trial.
     #[serde(flatten)]

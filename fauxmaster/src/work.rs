@@ -8,16 +8,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use replay::internal::{Failure, HarmLimits, Replayed, replay_with_baseline, try_replay};
+use replay::engine::baseline::replay_with_baseline;
+use replay::engine::stretches::try_replay;
+use replay::failure::Failure;
+use replay::fewest::HarmLimits;
 use replay::offered_load::OfferedLoad;
+use replay::replayed::Replayed;
 use replay::speeds::Speeds;
 use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
 use replay::{Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole};
 use traces::history::{History, HistoryOptions};
-use traces::internal::{ExtendedTrace, Holding, MachineForm, Recording, Stream, TraceName};
+use traces::name::TraceName;
+use traces::reading::MachineForm;
 use traces::speeds::WorkUnit;
+use traces::stream::{Holding, Recording, Stream};
+use traces::trace::ExtendedTrace;
 use traces::{ReadOptions, Reading, Trace, TraceError};
 use warnings::Warning;
 
@@ -83,7 +90,6 @@ pub fn load(trace: &str, options: ReadOptions) -> anyhow::Result<Trace> {
 }
 
 /// Does the same as [`load`], and keeps the values of the notes. This is unstable.
-#[doc(hidden)]
 pub fn load_extended(trace: &str, options: ReadOptions) -> anyhow::Result<ExtendedTrace> {
     let name = TraceName::new(trace);
     let Some(at) = name.options().at.as_ref().filter(|_| is_generated(&name)) else {
@@ -94,7 +100,7 @@ pub fn load_extended(trace: &str, options: ReadOptions) -> anyhow::Result<Extend
     let until_us = Reading::time_us(at, work.recording.begin_us).unwrap_or(u64::MAX);
     let mut history = Work { until_us, ..work }.into_history();
     trace.clone_into(&mut history.source);
-    Ok(traces::internal::extended_moment(history, at)?)
+    Ok(traces::load::extended_moment(history, at)?)
 }
 
 impl Work {
@@ -238,7 +244,6 @@ impl Work {
     }
 
     /// Returns the recording, or all of the synthetic trace that is drawn from it. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn into_history(self) -> History {
         let Some(spec) = &self.synthetic else { return self.recording };
@@ -333,7 +338,6 @@ impl Work {
     }
 
     /// Lets prepared work run on to a fixed time, instead of until nothing runs. This is unstable.
-    #[doc(hidden)]
     pub fn end_drain_at(&mut self, until_us: u64) {
         self.scenario.drains = false;
         self.run_until(until_us.max(self.window_us().1));
@@ -352,7 +356,6 @@ impl Work {
     }
 
     /// Does the same, also for work on disk. This is unstable.
-    #[doc(hidden)]
     pub fn try_draw_jobs(&mut self, seed: u64) -> Result<(), TraceError> {
         if let Some((steady, from)) = &mut self.steady {
             steady.seed = scheduler::mix(steady.seed) ^ seed;
@@ -405,7 +408,6 @@ impl Work {
     }
 
     /// Does the same as [`Work::replay`], but returns an error for a replay that had to be stopped. This is unstable.
-    #[doc(hidden)]
     pub fn try_replay(
         &self,
         options: &Options,

@@ -6,7 +6,10 @@ use std::fs;
 
 use libfuzzer_sys::fuzz_target;
 use traces::history::HistoryOptions;
-use traces::internal::{SeriesOptions, read_carbon, read_spot_supply, read_usage};
+use traces::series::{SeriesOptions};
+use traces::series::carbon::{read_carbon};
+use traces::series::spot::{read_spot_supply};
+use traces::usage::table::{read_usage};
 use traces::{ReadOptions, TraceError};
 
 /// Formats, each with the names of its files.
@@ -53,11 +56,11 @@ fn check_side_tables(folder: &str, source: &str, read: ReadOptions) {
     let history = traces::history(source, read, HistoryOptions::default());
     let mut history = history.expect("the jobs are sound");
     let path = format!("{folder}/table");
-    let options = SeriesOptions { table: traces::internal::TraceName::new(source).table_options(read), start: None };
+    let options = SeriesOptions { table: traces::name::TraceName::new(source).table_options(read), start: None };
     check(read_carbon(&path, None, &history, &options));
     check(read_spot_supply(&path, &history, &options));
     check(traces::speeds::read_with(&path, &mut Default::default(), &options.table));
-    check(read_usage(std::slice::from_ref(&path), &mut history, None, &options.table, traces::internal::Sizes::USUAL));
+    check(read_usage(std::slice::from_ref(&path), &mut history, None, &options.table, traces::stream::Sizes::USUAL));
 }
 
 fn check<T>(read: Result<T, TraceError>) {

@@ -9,7 +9,7 @@
 use std::path::Path;
 use std::time::Instant;
 
-use fauxmaster::internal::compact_by;
+use fauxmaster::compact::compact_by;
 use fauxmaster::report::CompactReport;
 use fauxmaster::stats::fewer_percent;
 use fauxmaster::{CompactError, CompactOptions};
@@ -42,9 +42,10 @@ pub fn improve<'a>(
         .chain(against)
         .map(|policy| CompactOptions { policy: policy.clone(), ..options.clone() })
         .collect();
-    let Paired { mut reports, clones_needed_by } =
-        compact_paired(&all, &|options| compact_by(trace, options, rules))
-            .map_err(|(index, error)| of_greedy(trace, &all[index], rules, error))?;
+    let Paired { mut reports, clones_needed_by } = compact_paired(&all, &|options| {
+        compact_by(trace, options, rules, &|_| {}).map(|(report, _)| report)
+    })
+    .map_err(|(index, error)| of_greedy(trace, &all[index], rules, error))?;
     let others = reports.split_off(1);
     let greedy = reports.swap_remove(0);
     let mut improved =

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::compact_by;
+use fauxmaster::compact::compact_by;
 use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{CompactOptions, CompactRules, Compaction, nearest_rank};
 use rayon::prelude::*;
@@ -248,7 +248,7 @@ pub fn improve<'a>(
 ) -> anyhow::Result<ImprovedReport> {
     let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
-    let greedy = compact_by(trace, options, rules)
+    let (greedy, _) = compact_by(trace, options, rules, &|_| {})
         .map_err(|error| of_greedy(trace, options, rules, error))?;
     improve_greedy(trace, setup, greedy, began, effort, budget, certificate, progress)
 }

@@ -8,7 +8,7 @@ pub(crate) const LAYOUT: Layout = Layout {
         Group { heading: "Place or move tasks", common: "pack repack serve", other: "" },
         Group { heading: "More commands", common: "bound pareto batch preempt replay", other: "" },
     ],
-    options: fauxmaster::internal::option_groups,
+    options: fauxmaster::program::help::option_groups,
     examples: &["optimizer compact --trace part:100:google-2011-t0 --budget 1s"],
     see_also: "To run a placement policy without the optimizer, use `fauxmaster`.",
 };

@@ -77,5 +77,5 @@ mod knapsack;
 mod milp;
 mod solver;
 
-use fauxmaster::internal::interrupt;
+use fauxmaster::interrupt;
 pub use optimizer_search::{budget, disruption, model, objective};

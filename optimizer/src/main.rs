@@ -10,12 +10,13 @@ use std::slice::from_ref;
 
 use anyhow::{Context, ensure};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use experiments::internal::ReplayDesign;
 use experiments::program::ReportArgs;
+use experiments::replay::design::ReplayDesign;
 use fauxmaster::args::{CompactShape, PackShape, share, up_to};
-use fauxmaster::internal::interrupt;
-use fauxmaster::internal::{CsvFile, softened_job_count};
+use fauxmaster::compact::softened_job_count;
+use fauxmaster::interrupt;
 use fauxmaster::kube::config::policy_by_name;
+use fauxmaster::records::CsvFile;
 use fauxmaster::{QueueChoice, arrivals};
 use indicatif::ProgressBar;
 use optimizer::batches::{self, BatchesOptions};
@@ -133,7 +134,7 @@ struct ReplayArgs {
     #[command(flatten)]
     report: ReportArgs,
     #[command(flatten)]
-    detail: fauxmaster::internal::DetailArgs,
+    detail: fauxmaster::detail::DetailArgs,
 }
 
 #[derive(Args, Debug)]
@@ -429,7 +430,7 @@ fn main() -> ExitCode {
         }
     }
     let _protection = user_files::Protection::begin();
-    traces::internal::use_cache();
+    traces::cache::use_cache();
     terminal::run_with(NAME, &help::LAYOUT, |cli: Cli| match run(cli.command) {
         Err(error) if error.is::<WorkloadDoesNotFit>() => {
             complain(NAME, &error);
@@ -462,7 +463,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                     vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
                 design.policies.dedup();
             }
-            experiments::internal::replay(design, &report, detail).map(|()| ExitCode::SUCCESS)
+            experiments::compat::replay_design(design, &report, detail).map(|()| ExitCode::SUCCESS)
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cell::{Cell, TaskId};
-use fauxmaster::internal::CsvFile;
 use fauxmaster::kube::pod_name;
+use fauxmaster::records::CsvFile;
 use fauxmaster::records::defuse;
 use scheduler::{Slot, Snapshot};
 
@@ -106,7 +106,6 @@ pub fn write_moves(file: CsvFile, moves: &[MoveReport]) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// If the file cannot be written.
-#[doc(hidden)]
 pub fn write_moves_of_pods(
     mut file: CsvFile,
     moves: &[MoveReport],

@@ -9,7 +9,7 @@ use cell::borglet::{
     Details, ExitCause, Fence, Incarnation, METRIC_MILLI_MAX, MachineCapacity, Poll, Refusal,
     RefusalReason, Report, ReportedState, Stop, TaskKey, TaskReport, Usage, Wanted, WantedTask,
 };
-use cell::internal::{EndCause, EndFacts, ExtendedReport};
+use cell::ending::{EndCause, EndFacts, ExtendedReport};
 use cell::{GPU_DEVICE_COUNT_MAX, Priority};
 
 use crate::error::{Inside, WireError, required};

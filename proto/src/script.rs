@@ -1,7 +1,7 @@
 //! The header by which a borglet tells a master which batch script makes a call.
 
 use cell::borglet::{Incarnation, TaskKey};
-use cell::internal::ScriptRun;
+use cell::live::script::ScriptRun;
 
 /// Name of the header.
 pub const HEADER: &str = "cell-script";

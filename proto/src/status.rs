@@ -1,7 +1,7 @@
 //! Questions about a cell, and their answers.
 
 use cell::borglet::Usage;
-use cell::internal::ExtendedAnswer;
+use cell::live::view::extended::ExtendedAnswer;
 use cell::live::view::{
     Answer, CellStatus, Filter, JobStatus, MachineStatus, OptimizerStatus, Page, Paging,
     PhaseCounts, PhaseKind, PlanningStatus, Question, QuotaStatus, Rollout, Room, TaskStatus,

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use replay::Watch;
-use replay::internal::Demand;
+use replay::watch::Demand;
 use scheduler::own::{Asked, Judge, Scene, Stopped, View, Wanted};
 use traces::events::Happened;
 use traces::history::History;

@@ -6,10 +6,11 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
-use experiments::internal::{Served, set_interpreter};
+use experiments::fidelity::play::Served;
+use experiments::program::interpreter::set_interpreter;
 use experiments::study::{Host, WithPolicy, is_study};
-use fauxmaster::internal::policy_files::{Loader, Recoverable, set_loader};
 use fauxmaster::measure::Measured;
+use fauxmaster::policy_files::{Loader, Recoverable, set_loader};
 use pyo3::prelude::*;
 use scheduler::Policy;
 
@@ -104,7 +105,7 @@ impl Loader for Files {
     }
 }
 
-impl experiments::internal::Interpreter for Embedded {
+impl experiments::program::interpreter::Interpreter for Embedded {
     fn restore(&self, path: &Path) -> anyhow::Result<()> {
         let is_report = path.is_dir() && !is_study(path);
         in_python(|py| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use fauxmaster::args::CompactShape;
-use fauxmaster::internal::Ordered;
+use fauxmaster::ordered::Ordered;
 use fauxmaster::transform::{TransformArgs, compact_with};
 use fauxmaster::{CompactOptions, table};
 use pyo3::prelude::*;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use experiments::internal::verify_comparison;
+use experiments::compat::verify_comparison;
 use experiments::manifest::{Experiment, OwnPolicies, experiment};
 use experiments::plan::{CompareFlags, Plan};
 use experiments::program::Comparison;

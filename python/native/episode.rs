@@ -6,8 +6,9 @@ use std::thread;
 
 use anyhow::ensure;
 use fauxmaster::args::PackShape;
-use fauxmaster::internal::{Ordered, Run};
 use fauxmaster::metrics::distinct;
+use fauxmaster::ordered::Ordered;
+use fauxmaster::run::Run;
 use fauxmaster::work::Work;
 use numpy::ndarray::ArrayView2;
 use numpy::{PyArray1, PyArray2};

@@ -4,11 +4,12 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fauxmaster::internal::policy_files::Recoverable;
-use fauxmaster::internal::{Audience, ServeArgs};
+use fauxmaster::kube::serve::ServeArgs;
+use fauxmaster::kube::serve::running::Audience;
+use fauxmaster::policy_files::Recoverable;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
-use scheduler::internal::Uncarried;
+use scheduler::policy::Uncarried;
 
 use crate::meter::Meter;
 use crate::options::{read, wrong};
@@ -81,7 +82,7 @@ pub(crate) fn serve_kubernetes(
     let custom = policy.map(|wish| recoverable(py, &wish)).transpose()?.flatten();
     py.detach(|| {
         let caller = Caller { is_over, raised: OnceCell::new() };
-        let counts = fauxmaster::internal::serve_kubernetes(&args, custom, &caller);
+        let counts = fauxmaster::kube::serve::running::serve(&args, custom, &caller);
         caller.raised.into_inner().map_or(counts.map_err(wrong), Err)
     })
 }

@@ -7,7 +7,7 @@ use cell::TaskId;
 use pyo3::prelude::*;
 use traces::events::TaskKey;
 use traces::history::History;
-use traces::internal::{ExtraColumn, ExtraColumns, is_copy};
+use traces::history::{ExtraColumn, ExtraColumns, is_copy};
 use warnings::Warning;
 
 use crate::judge::{lock, warn};

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 
 use cell::live::Proposal;
-use experiments::internal::{FidelityArgs, Served};
+use experiments::fidelity::play::{FidelityArgs, Served};
 use pyo3::prelude::*;
 
 use crate::apart::apart;
@@ -26,7 +26,7 @@ pub(crate) fn fidelity(
     let (working, end) = mpsc::channel::<()>();
     let report = apart(py, &meter, move || {
         let _working = working;
-        experiments::internal::fidelity(&args, &host, Some(&|it| serve(&host, it)))
+        experiments::fidelity::play::fidelity(&args, &host, Some(&|it| serve(&host, it)))
     });
     // After Ctrl-C the work still has to remove its jobs and its cell.
     py.detach(move || _ = end.recv());

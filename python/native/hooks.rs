@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cell::TaskId;
-use fauxmaster::internal::{Feature, exclude, find_policy};
+use fauxmaster::kube::config::find_policy;
+use fauxmaster::run::{Feature, exclude};
 use numpy::{Element, PyArray1, PyArrayMethods};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;

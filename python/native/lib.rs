@@ -100,8 +100,8 @@ mod _native {
 
     #[pymodule_init]
     fn init(_module: &Bound<'_, PyModule>) -> PyResult<()> {
-        traces::internal::use_cache();
-        traces::internal::keep_extra_columns();
+        traces::cache::use_cache();
+        traces::jobs::extra_columns::keep_extra_columns();
         Ok(())
     }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use fauxmaster::args::PackShape;
-use fauxmaster::internal::Ordered;
 use fauxmaster::kube::real::{RealScheduler, check_cell};
+use fauxmaster::ordered::Ordered;
 use fauxmaster::{PackOptions, table};
 use pyo3::prelude::*;
 use traces::Trace;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
-use fauxmaster::internal::{Run, RunConfig};
 use fauxmaster::kube::real::RealScheduler;
 use fauxmaster::metrics::CsvRow;
 use fauxmaster::replay::of_replay;
+use fauxmaster::run::{Run, RunConfig};
 use fauxmaster::work::Work;
 use pyo3::prelude::*;
 use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
@@ -137,7 +137,7 @@ impl<'a> Onlooker<'a> {
     /// Returns the finished replay for Python. `caveats` are lines for its summary.
     pub(crate) fn into_replayed(
         self,
-        report: &replay::internal::Replayed,
+        report: &replay::replayed::Replayed,
         caveats: &[&str],
     ) -> PyResult<Replayed> {
         let warnings: Vec<Warning> =
@@ -329,7 +329,7 @@ pub(crate) fn replay(
 
 /// Reads the work, and changes it as the options ask.
 fn load(run: &Run, options: Options) -> PyResult<(Work, Options)> {
-    let mut work = run.read_streamed(traces::internal::Sizes::USUAL).map_err(wrong)?;
+    let mut work = run.read_streamed(traces::stream::Sizes::USUAL).map_err(wrong)?;
     let options = run.prepare(&mut work, options).map_err(wrong)?;
     Ok((work, options))
 }
@@ -346,7 +346,7 @@ fn replayed(
     let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
     let report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
     let notes = fauxmaster::notes::spelled_lines(
-        &traces::internal::own_findings(&work.recording),
+        &traces::remarks::own_findings(&work.recording),
         Spelling::Python,
     );
     Ok(Replayed { notes, ..onlooker.into_replayed(&report, &run.caveats(report.accounting))? })

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{anyhow, bail};
-use experiments::internal::{Call, Code, WhyArgs, why};
 use experiments::manifest::OwnPolicies;
 use experiments::run::Progress;
+use experiments::study::code::{Call, Code};
+use experiments::study::why::{WhyArgs, why};
 use experiments::study::{self, BenchmarkArgs, Bundle, Host, Source, StudyArgs, WithPolicy};
 use fauxmaster::measure::Measured;
 use pyo3::prelude::*;
@@ -157,7 +158,7 @@ impl Embedded {
         measured.warn(onlooker.warnings(is_measured));
 
         if let Some(report) = onlooker.report.take().filter(|_| !meter.is_stopped()) {
-            let report = replay::internal::Replayed { report, warnings: of_replay };
+            let report = replay::replayed::Replayed { report, warnings: of_replay };
             let replayed = onlooker.into_replayed(&report, &[])?;
             let numbers: Vec<(String, f64)> = Python::attach(|py| {
                 of_python.call_method1(py, "measure", (replayed,))?.extract(py)

@@ -185,7 +185,6 @@ impl<'c> Draft<'c> {
     }
 
     /// Lets a node join or leave a recorded cluster. This is unstable.
-    #[doc(hidden)]
     pub fn set_present(&mut self, row: usize, is_present: bool) {
         self.snapshot.set_present(row, is_present);
     }

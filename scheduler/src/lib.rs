@@ -40,23 +40,23 @@ pub mod queue;
 pub mod score;
 pub mod why;
 
-mod advisor;
-mod dispatch;
+pub mod advisor;
+pub mod dispatch;
 mod draft;
-mod hooks;
+pub mod hooks;
 mod kube_pass;
-mod loss;
-mod maintain;
-mod migration;
+pub mod loss;
+pub mod maintain;
+pub mod migration;
 mod need_index;
 mod pass;
-mod policy;
-mod provision;
+pub mod policy;
+pub mod provision;
 mod random;
-mod session;
+pub mod session;
 mod speed;
-mod stage;
-mod state;
+pub mod stage;
+pub mod state;
 
 pub use draft::Draft;
 pub use pass::Examine;
@@ -71,40 +71,5 @@ pub use state::feasible;
 pub use state::occupancy::Occupancy;
 pub use state::snapshot::{Gpus, Placement, Slot, Snapshot};
 
-/// What the other crates of this workspace need. It is unstable: any release may change it.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::advisor::Advisor;
-    pub use crate::dispatch::{
-        Arrival, DecisionTime, Dispatched, JobClass, SavedDispatch, SavedSerial, SavedShared,
-        Schedulers, Undecided, Work,
-    };
-    pub use crate::hooks::{DECIDES_ALONE, NO_RECLAMATION};
-    pub use crate::loss::alternatives::of_proposal;
-    pub use crate::loss::cover::{Candidate, Cover, cheapest};
-    pub use crate::loss::objective::{Loss, Objective, PATIENCE_MS, stake_of};
-    pub use crate::loss::space::{Space, demand_of};
-    pub use crate::maintain::{
-        CountRule, JobKey, JobKind, JobUse, LimitRule, Rules, Size, TaskUse,
-    };
-    pub use crate::migration::{Clearing, MoveLimits};
-    pub use crate::policy::{Abilities, Additions, System, Uncarried};
-    pub use crate::provision::{
-        Binding, Decision, Fleet, Lease, MACHINE_LIFETIME_US, MachineType, Market, Outlook,
-        Proposal, ReturnCause, Situation, WaitingTask,
-    };
-    pub use crate::session::{Correction, Improve, Saved, SavedSearch};
-    pub use crate::stage::{Advice, Preemption, Renamed, ScoredRow, TaskNumber};
-    pub use crate::state::rule_summary::{ClusterResource, Coupling, PodFilters, machine_limit};
-    pub use crate::state::services::{
-        HISTORY_HOURS, HISTORY_WINDOWS, HOUR_S, Services, UsageHistory, Used,
-    };
-    pub use crate::state::snapshot::Demand;
-    pub use crate::state::stakes::{
-        Activity, Alternatives, Outcome, Patience, Setback, Stake, Stakes, Way,
-    };
-}
-
 /// Earlier names, kept for programs that use them.
-#[doc(hidden)]
 pub use self::{kube as k8s, state::occupancy::Occupancy as Rooms};

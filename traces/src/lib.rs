@@ -31,31 +31,31 @@
 //! - [`export`]: writes the schemas of Google's traces of 2019 and 2011.
 
 mod alibaba_2017;
-mod cache;
+pub mod cache;
 mod cell_folder;
 pub mod export;
 mod format;
-mod formats;
+pub mod formats;
 mod generated;
 mod google_2011;
-mod google_2019;
+pub mod google_2019;
 mod job_fields;
-mod jobs;
+pub mod jobs;
 #[cfg(test)]
 mod layer_tests;
-mod load;
+pub mod load;
 mod machines;
 pub mod manifests;
-mod memory;
-mod name;
+pub mod memory;
+pub mod name;
 mod openb;
 mod other_traces;
 mod over_time;
 mod parsed;
 mod part;
-mod reading;
-mod recognise;
-mod remarks;
+pub mod reading;
+pub mod recognise;
+pub mod remarks;
 mod rules;
 mod scaled;
 pub mod series;
@@ -63,8 +63,8 @@ mod services;
 mod source;
 pub mod speeds;
 mod spool;
-mod stream;
-mod streamed;
+pub mod stream;
+pub mod streamed;
 mod swf;
 #[cfg(test)]
 mod table_tests;
@@ -72,9 +72,9 @@ mod table_tests;
 mod testing;
 #[cfg(test)]
 mod tests;
-mod trace;
+pub mod trace;
 mod traits;
-mod usage;
+pub mod usage;
 
 pub use format::Format;
 pub use formats::FORMATS;
@@ -88,7 +88,9 @@ pub use streamed::{follow, follow_with_kinship};
 pub use trace::{Trace, Workload};
 pub use traces_model::doctor::{Doctor, Example, FileRows, Finding, ReadOptions};
 pub use traces_model::error::TraceError;
+pub use traces_model::extended_doctor::{ExtendedDoctor, Notes};
 pub use traces_model::finding::{Concerns, FindingKind};
+pub use traces_tables::progress;
 pub use traits::{Traits, has_rows, is_google_2011, traits};
 
 pub mod catalogue {
@@ -109,6 +111,8 @@ pub mod history {
     //!
     //! Times are in microseconds on the trace's own clock.
 
+    pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
+    pub use traces_model::history::pieces::{LargeRequest, Numbering, Piece, Totals, is_copy};
     pub use traces_model::history::{
         Act, ActEnd, Arrival, BatchLog, Decision, DecisionKind, Family, History, HistoryOptions,
         JobTerms, Life, Outside, Start, TaskNumber, What,
@@ -134,53 +138,34 @@ pub mod events {
     //! Rows of Google's trace of 2011 as typed events; see [`follow`](crate::follow).
 
     pub use crate::export::tables_2011::TableWriter;
+    pub use traces_model::events::RunEnd;
     pub use traces_model::events::{
         BEGIN_US, Event, Happened, MachineEvent, MachineEventKind, TaskEvent, TaskEventKind,
         machine_events,
     };
+    pub use traces_model::keys::{JOB_IDS, original_job};
     pub use traces_model::keys::{TaskKey, TimeUs};
     pub use traces_model::kinship::Kinship;
     pub use traces_model::scale::{Amounts, priority};
     pub use traces_model::usage::Usage;
+    pub use traces_model::usage::curves::UsageStep;
 }
 
-/// What the other crates of this workspace need. It is unstable: any release may change it.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::cache::{take_cache_problem, use_cache};
-    pub use crate::export::replay::SavedExport;
-    pub use crate::export::tables_2011::{SavedTables, cut};
-    pub use crate::formats::not_found::{PUBLIC_NAMES, PublicName};
-    pub use crate::google_2019::settings::ExportSettings;
-    pub use crate::jobs::extra_columns::keep_extra_columns;
-    pub use crate::load::extended_moment;
-    pub use crate::memory::{Held, Need, REPLAY_BYTES_A_TASK};
-    pub use crate::name::TraceName;
-    pub use crate::reading::MachineForm;
-    pub use crate::recognise::looks_like_trace;
-    pub use crate::remarks::{Remarks, own_findings, take_doubts};
-    pub use crate::series::SeriesOptions;
-    pub use crate::series::carbon::read_carbon;
-    pub use crate::series::spot::read_spot_supply;
-    pub use crate::stream::{Holding, Recording, Sizes, Stream, Stretcher};
-    pub use crate::streamed::{Followed, follow_until};
-    pub use crate::trace::ExtendedTrace;
-    pub use crate::usage::size_with_usage;
-    pub use crate::usage::table::read_usage;
+pub mod input {
+    //! How readers open users' files and tables.
+
+    pub use traces_tables::input::scope::{
+        Substitute, note_input, path as input_path, with_inputs,
+    };
+    pub use traces_tables::mapped::TableOptions;
+}
+
+pub mod kube {
+    //! Recordings of Kubernetes clusters, and the nodes that a catalogue offers to such a cluster.
+
     pub use traces_kube::offered::kept::{Kept, is_control_plane};
     pub use traces_kube::offered::{OfferedNode, Offering};
     pub use traces_kube::recording::fields::{RECORDED_KINDS, Redaction};
     pub use traces_kube::recording::lines::{LineType, RECORDING_VERSION};
     pub use traces_kube::recording::pools::{has_spot_nodes, rent_from_pools};
-    pub use traces_model::events::RunEnd;
-    pub use traces_model::extended_doctor::{ExtendedDoctor, Notes};
-    pub use traces_model::extra_columns::{ExtraColumn, ExtraColumns};
-    pub use traces_model::history::pieces::{LargeRequest, Numbering, Piece, Totals, is_copy};
-    pub use traces_model::keys::{JOB_IDS, original_job};
-    pub use traces_model::usage::curves::UsageStep;
-    pub use traces_tables::input::scope::{
-        Substitute, note_input, path as input_path, with_inputs,
-    };
-    pub use traces_tables::mapped::TableOptions;
-    pub use traces_tables::progress;
 }

@@ -11,7 +11,6 @@ use traces_tables::mapped::{SIDE_TABLES, units};
 
 /// How a trace is read. Each value is as the option of the same name has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reading {
     /// Machines for a trace that has none.
     pub cluster: Vec<String>,

@@ -3,9 +3,9 @@
 //! `carbon` finds the column and the unit of a carbon intensity, and `spot` the column of each spot type.
 //! `clock` puts the rows on the trace's clock.
 
-pub(crate) mod carbon;
+pub mod carbon;
 pub(crate) mod clock;
-pub(crate) mod spot;
+pub mod spot;
 
 use cell::cost::Series;
 use traces_model::error::TraceError;
@@ -36,7 +36,6 @@ const SCHEMA: Schema =
 const SERIES_COUNT_MAX: usize = crate::machines::catalogue::TYPE_COUNT_MAX;
 
 /// How a series is read. This is unstable.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct SeriesOptions {
     /// The columns, and whether wrong rows are skipped.

@@ -60,7 +60,6 @@ pub fn read(path: &str, table: &mut BTreeMap<Row, f64>) -> Result<Vec<String>, T
 ///
 /// # Errors
 /// As [`read`].
-#[doc(hidden)]
 pub fn read_with(
     path: &str,
     speeds: &mut BTreeMap<Row, f64>,

@@ -8,8 +8,11 @@ use traces_model::history::{History, HistoryOptions};
 use traces_tables::mapped::pasteable;
 use traces_tables::rows::FIELD_BYTES_MAX;
 
-use crate::internal::{SeriesOptions, read_carbon, read_spot_supply, read_usage};
+use crate::series::SeriesOptions;
+use crate::series::carbon::read_carbon;
+use crate::series::spot::read_spot_supply;
 use crate::testing::{folder_with, message, notes, workbook};
+use crate::usage::table::read_usage;
 
 /// One kind of table. The texts have two rows each, and all mean the same as `plain`.
 struct Sample {

@@ -36,7 +36,6 @@ pub struct Trace {
 
 /// A trace with the notes behind its doctor's findings.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ExtendedTrace {
     /// The trace.
     pub trace: Trace,

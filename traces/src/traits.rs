@@ -9,7 +9,6 @@ use crate::{formats, manifests, part};
 
 /// What the defaults of a replay depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Traits {
     /// Whether the workload is that of Google's tables of 2011.
     pub is_google_2011: bool,
@@ -22,7 +21,6 @@ pub struct Traits {
     /// Whether it is the events of a replay, with the workload beside them.
     pub has_workload_file: bool,
     /// Whether it is the recording of a Kubernetes cluster. This is unstable.
-    #[doc(hidden)]
     pub is_kube_recording: bool,
 }
 

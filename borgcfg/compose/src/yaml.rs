@@ -51,7 +51,10 @@ impl<'a> Reader<'a> {
             if event.is_node() {
                 return Ok(Some(event));
             }
-            if matches!(event, Event::SequenceEnd | Event::MappingEnd | Event::StreamEnd) {
+            if matches!(
+                event,
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } | Event::StreamEnd { .. }
+            ) {
                 break;
             }
         }
@@ -85,7 +88,9 @@ impl<'a> Reader<'a> {
                 Value::Null
             }
             Some((text, _)) => Value::Text(text.to_owned()),
-            None if matches!(event, Event::MappingStart(..)) => self.mapping(field, depth + 1)?,
+            None if matches!(event, Event::MappingStart { .. }) => {
+                self.mapping(field, depth + 1)?
+            }
             None => {
                 let items = std::iter::from_fn(|| self.node(field, depth + 1).transpose());
                 Value::List(items.collect::<Result<_, _>>()?)

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use cell::internal::Cause;
+use cell::live::view::cause::Cause;
 use cell::live::view::{describe_death, describe_exit};
 use cell::live::{JobEnd, MachineStep, TaskStep, What};
 use clap::Args;

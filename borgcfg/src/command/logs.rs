@@ -19,7 +19,7 @@ mod printed;
 use std::io::{self, ErrorKind, Write};
 use std::time::Duration;
 
-use cell::internal::{OutputFiles, RunNames};
+use cell::live::view::script::{OutputFiles, RunNames};
 use clap::Args;
 use client::Client;
 use proto::node::{LogStream, LogsPiece};

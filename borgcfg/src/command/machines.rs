@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cell::internal::{Closure, CordonStatus};
+use cell::live::closure::Closure;
+use cell::live::cordon::CordonStatus;
 use cell::live::view::{Filter, MachineStatus};
 use cell::live::{ExtendedOp, Member, Op};
 use clap::{Args, Subcommand};

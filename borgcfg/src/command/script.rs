@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use cell::internal::ScriptOn;
 use cell::live::view::{Filter, JobStatus, MachineStatus, PhaseKind, TaskStatus};
 use cell::live::{Health, JobEnd};
 use cell::spec::JobSpec;
+use cell::spec::script::ScriptOn;
 use cell::{Bytes, MilliCpu};
 use clap::{Args, ValueEnum};
 use client::{Client, ExtendedList};

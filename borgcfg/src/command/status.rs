@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use cell::JobKind;
-use cell::internal::ExtendedJobStatus;
+use cell::live::view::extended::ExtendedJobStatus;
 use cell::live::view::{
     CellStatus, Filter, JobStatus, MachineStatus, PhaseKind, PlanningStatus, TaskStatus,
 };

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cell::internal::Cause;
 use cell::live::JobEnd;
+use cell::live::view::cause::Cause;
 use cell::live::view::{Filter, JobStatus, PhaseKind, TaskStatus};
 use clap::Args;
 use client::{Client, Error};

@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::{GPU_ONLY_ATTRIBUTE, NAME_ATTRIBUTE, expand_host_list};
+use cell::host_list::expand_host_list;
+use cell::live::gpu_only::{GPU_ONLY_ATTRIBUTE, NAME_ATTRIBUTE};
 use cell::{Attributes, Bytes, MilliCpu};
 use serde_json::json;
 

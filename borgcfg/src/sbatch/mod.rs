@@ -23,8 +23,9 @@ use std::path::Path;
 use borglet_script::{Settings, syntax};
 use cell::MilliCpu;
 use cell::container::PROCESSES_DEFAULT;
-use cell::internal::{ARRAY_IDS_VARIABLE, ScriptOn, ScriptSpec, fill_file_pattern};
+use cell::live::view::script::{ARRAY_IDS_VARIABLE, fill_file_pattern};
 use cell::spec::JobSpec;
+use cell::spec::script::{ScriptOn, ScriptSpec};
 use proto::limits::ARGUMENT_BYTES_MAX;
 use serde_json::json;
 
@@ -189,7 +190,7 @@ impl Script {
         let directory = Path::new(here).join(self.take_text("chdir")?.unwrap_or_default());
         let directory =
             directory.components().collect::<std::path::PathBuf>().to_string_lossy().into_owned();
-        if cell::internal::is_hidden_from_tasks(Path::new(&directory)) {
+        if cell::container::is_hidden_from_tasks(Path::new(&directory)) {
             return Err(format!(
                 "{}: a task cannot see {directory}, because it has its own: --chdir names another",
                 self.file

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::internal::ScriptOn;
+use cell::spec::script::ScriptOn;
 
 use super::shape::Shape;
 use super::{Script, options};

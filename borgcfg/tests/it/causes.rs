@@ -1,7 +1,8 @@
 //! What the client does about a task's cause depends on the cause's code, and on its words only if the master is old.
 
-use ::cell::internal::{Cause, ExtendedAnswer, ExtendedTaskStatus};
 use ::cell::live::view::PhaseKind;
+use ::cell::live::view::cause::Cause;
+use ::cell::live::view::extended::{ExtendedAnswer, ExtendedTaskStatus};
 use ::cell::live::{Command, Entry, Op, State, Timestamp};
 use serde_json::{Value, json};
 

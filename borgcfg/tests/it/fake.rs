@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
-use ::cell::internal::ExtendedAnswer;
+use ::cell::live::view::extended::ExtendedAnswer;
 use ::cell::live::view::{Action, Answer, JobPlan, JobStatus, Page, Plan, Question, TaskStatus};
 use ::cell::live::{Done, Outcome};
 use proto::operate::{FileChunk, Restored};

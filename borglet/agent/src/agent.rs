@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use cell::borglet::{Fence, MachineCapacity, Poll, Refusal, RefusalReason, Report, Wanted};
-use cell::internal::ExtendedReport;
+use cell::ending::ExtendedReport;
 
 use crate::input::{Action, Found, Input};
 use crate::tasks::Tasks;

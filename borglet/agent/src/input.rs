@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cell::borglet::{
     Details, ExitCause, Fence, Incarnation, Poll, Refusal, Usage, Wanted, WantedTask,
 };
-use cell::internal::{EndFacts, ExtendedReport};
+use cell::ending::{EndFacts, ExtendedReport};
 
 /// An input of an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use cell::borglet::{
     Details, ExitCause, GIVEN_UP_MS_MAX, Incarnation, RefusalReason, ReportedState, Stop, TaskKey,
     TaskReport, Usage, Wanted, WantedTask,
 };
-use cell::internal::EndFacts;
+use cell::ending::EndFacts;
 
 use crate::input::{Action, Found, FoundState, TaskEvent};
 

@@ -111,7 +111,8 @@ pub(crate) struct Allocator {
 impl Allocator {
     pub(crate) fn new(nodes: Vec<String>, settings: &crate::Settings) -> Self {
         Self {
-            is_on_each_node: nodes.len() > 1 && settings.runs_on == cell::internal::ScriptOn::Each,
+            is_on_each_node: nodes.len() > 1
+                && settings.runs_on == cell::spec::script::ScriptOn::Each,
             nodes,
             cpus_per_node: settings.cpus_per_node,
             gpus_per_node: settings.gpus_per_node,

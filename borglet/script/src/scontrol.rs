@@ -5,7 +5,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use anyhow::{anyhow, bail};
-use cell::internal::expand_host_list;
+use cell::host_list::expand_host_list;
 
 use crate::protocol::{Request, ask_launcher};
 use crate::variable;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::internal::ScriptOn;
+use cell::spec::script::ScriptOn;
 use serde::{Deserialize, Serialize};
 
 use crate::{LAUNCHER, TOOLS_FOLDER};
@@ -76,7 +76,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Reads the value of [`cell::internal::NODES_VARIABLE`].
+    /// Reads the value of [`cell::live::script::NODES_VARIABLE`].
     #[must_use]
     pub fn list(text: &str) -> Vec<Self> {
         let pairs = text.split_whitespace().filter_map(|node| node.rsplit_once('='));

@@ -2,7 +2,7 @@
 //!
 //! Source: sbatch(1) and srun(1) of Slurm.
 
-use cell::internal::NO_ARRAY_ID;
+use cell::live::view::script::NO_ARRAY_ID;
 use nix::sys::signal::Signal;
 
 use crate::{Warning, variable};

@@ -14,7 +14,8 @@ use std::sync::{Mutex, PoisonError};
 use borglet_init::{Paths, Process, Script};
 use borglet_script::{COMMANDS, LAUNCHER, Node, Settings};
 use cell::borglet::{PATH_VARIABLES, WantedTask};
-use cell::internal::{NODES_VARIABLE, ScriptOn};
+use cell::live::script::NODES_VARIABLE;
+use cell::spec::script::ScriptOn;
 use rustix::process::{Resource, getrlimit};
 
 use crate::container::{Contained, has_own_files};

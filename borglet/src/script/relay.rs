@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use borglet_script::CELL_SOCKET;
 use callers::Connector;
-use cell::internal::ScriptRun;
+use cell::live::script::ScriptRun;
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::{Request, Response};

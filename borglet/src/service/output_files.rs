@@ -13,7 +13,7 @@ use rustix::fs::{CWD, Mode, OFlags, ResolveFlags};
 use crate::folder::Record;
 use crate::users::Reader;
 
-/// Folders in which the borglet sees something else than a task does. `cell::internal::is_hidden_from_tasks` knows the rest.
+/// Folders in which the borglet sees something else than a task does. `cell::container::is_hidden_from_tasks` knows the rest.
 const SYSTEM_FOLDERS: [&str; 4] = ["/dev", "/proc", "/sys", "/run/nscd"];
 
 /// The output files of one run of a batch script.
@@ -47,7 +47,7 @@ impl OutputFiles {
     fn is_visible(&self, path: &Path) -> bool {
         let mut folders =
             self.hidden.iter().map(PathBuf::as_path).chain(SYSTEM_FOLDERS.map(Path::new));
-        !cell::internal::is_hidden_from_tasks(path)
+        !cell::container::is_hidden_from_tasks(path)
             && !folders.any(|folder| path.starts_with(folder))
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use cell::borglet::{Incarnation, TaskKey};
-use cell::internal::ScriptRun;
+use cell::live::script::ScriptRun;
 use cell::live::{ExtendedOp, Op};
 use client::{Client, Error, Membership, Session};
 use proto::script::{HEADER, write_header};

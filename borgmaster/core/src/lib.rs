@@ -115,14 +115,12 @@ pub use migration::{MIGRATION_PAUSE_MS, migrations};
 pub use mirror::{Batch, BatchPlan, Mirror};
 pub use occupancy::LiveOccupancy;
 pub use plan::{PlanRequest, PlanResult};
-#[doc(hidden)]
 pub use preemptions::PreemptionNote;
 pub use publisher::Published;
 pub use reassign::reassignments;
 pub use request::check_settings;
 pub use schedule::{TimeZones, check_schedule, next_times};
 pub use single_replica::{Machines, SingleReplica};
-#[doc(hidden)]
 pub use stakes::with_stakes;
 
 use self::autoscale::Autoscale;

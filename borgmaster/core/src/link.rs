@@ -17,7 +17,7 @@ use cell::borglet::{
     Details, ExitCause, Fence, Incarnation, Poll, Refusal, RefusalReason, ReportedState, TaskKey,
     TaskReport, Wanted, WantedTask,
 };
-use cell::internal::{CellFault, EndFacts, ExtendedReport};
+use cell::ending::{CellFault, EndFacts, ExtendedReport};
 use cell::live::{Observation, Phase, Seen, State, Timestamp};
 
 use crate::{UsageSample, WantedSet, Withheld};

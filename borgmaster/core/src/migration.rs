@@ -9,7 +9,8 @@ use cell::live::{
     Assignment, Destination, ExtendedOp, Migration, Op, Phase, State, Target, Timestamp,
 };
 use cell::{Cell, JobId, MachineId, TaskId};
-use scheduler::internal::{Additions, MoveLimits};
+use scheduler::migration::MoveLimits;
+use scheduler::policy::Additions;
 use scheduler::{Occupancy, PassOptions, Placement, Session, Snapshot};
 
 use crate::job_queue::QueuePass;

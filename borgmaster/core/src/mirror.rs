@@ -63,7 +63,6 @@ pub struct BatchPlan {
 impl Batch {
     /// Returns the tasks of each gang that the master has left waiting, if the policy weighs losses. A plan may start
     /// these gangs too. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn gangs(&self) -> Vec<Vec<TaskId>> {
         self.gangs.clone()

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use cell::borglet::Incarnation;
-use cell::internal::EndFacts;
+use cell::ending::EndFacts;
 use cell::live::{Entry, Observation, Op, Seen, State, Timestamp};
 
 use crate::{PROPOSE_AGAIN_MS, link};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use cell::live::{Change, Phase, State};
 use cell::{Host, JobId, JobKind, MachineId, TaskId};
-use scheduler::internal::Services;
+use scheduler::state::services::Services;
 use scheduler::{Accounting, Occupancy, Policy, Slot, Snapshot};
 
 /// Number of machines for each row of an ended alloc that is tolerated. With more such rows the

@@ -17,7 +17,8 @@ use cell::live::{
     Timestamp,
 };
 use cell::{Cell, Host, TaskId};
-use scheduler::internal::{Alternatives, UsageHistory};
+use scheduler::state::services::UsageHistory;
+use scheduler::state::stakes::Alternatives;
 use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
 
 use crate::backlog::{AGAIN_MS, Backlog};

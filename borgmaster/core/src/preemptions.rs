@@ -8,7 +8,8 @@ use std::sync::Arc;
 use cell::borglet::{Incarnation, TaskKey};
 use cell::live::{Proposal, State, Target, Timestamp};
 use cell::{JobId, MachineId, TaskId};
-use scheduler::internal::{Alternatives, Patience, Way, of_proposal};
+use scheduler::loss::alternatives::of_proposal;
+use scheduler::state::stakes::{Alternatives, Patience, Way};
 use scheduler::{Occupancy, Snapshot};
 
 use crate::plan::{Origin, policy_of};
@@ -80,7 +81,6 @@ impl Decision {
 }
 
 /// The decision that ended one placement of a task. This is unstable.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct PreemptionNote {
     pub(crate) incarnation: Incarnation,
@@ -212,7 +212,6 @@ impl Preemptions {
 
 impl Core {
     /// Returns the latest decision of this leader to preempt the task `JOB/INDEX`. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn preemption_of(&self, task: &str) -> Option<PreemptionNote> {
         let key = self.state.key(self.state.task_named(task)?);

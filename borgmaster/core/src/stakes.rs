@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use cell::live::{JobRecords, Phase, State, Timestamp};
 use cell::spec::RestartPolicy;
 use cell::{JobId, TaskId};
-use scheduler::internal::{Activity, Alternatives, Outcome, Setback, Stake, Stakes};
+use scheduler::state::stakes::{Activity, Alternatives, Outcome, Setback, Stake, Stakes};
 use scheduler::{Occupancy, Policy};
 
 use crate::backlog::AGAIN_MS;
@@ -56,7 +56,6 @@ impl LiveStakes {
 }
 
 /// Lets the passes on an occupancy read the stakes of a state, as the leader's passes do. This is unstable.
-#[doc(hidden)]
 #[must_use]
 pub fn with_stakes(
     mut occupancy: Occupancy,

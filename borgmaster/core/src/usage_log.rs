@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use cell::live::{State, Timestamp};
 use cell::{Cell, Job, JobId, MachineId, TaskId, UserId};
-use scheduler::internal::{HISTORY_HOURS, HISTORY_WINDOWS, HOUR_S, UsageHistory, Used};
 use scheduler::own::view::WINDOW_S;
+use scheduler::state::services::{HISTORY_HOURS, HISTORY_WINDOWS, HOUR_S, UsageHistory, Used};
 
 use crate::plan::policy_of;
 use crate::{Core, UsageSample};
@@ -253,7 +253,6 @@ impl UsageLog {
 
 impl Core {
     /// Returns the past usage of jobs; `None` unless this replica leads, and the policy reads usage. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn usage_history(&self) -> Option<Arc<dyn UsageHistory>> {
         Some(self.leader.as_ref()?.usage_log.history.clone()?)

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use cell::borglet::{FORMAT_ATTRIBUTE, Incarnation, PATH_VARIABLES, Stop, WantedTask};
 use cell::container::ContainerSpec;
-use cell::internal::{ClosureReason, has_step_nodes};
+use cell::live::closure::ClosureReason;
 use cell::live::{GRACE_MS_MAX_IN_THE_WAY, Phase, State};
 use cell::spec::RunSpec;
+use cell::spec::script::has_step_nodes;
 use cell::{JobKind, MachineId, TaskId};
 
 use crate::{WantedSet, Withheld};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cell::internal::ExtendedEvent;
+use cell::live::view::describe::ExtendedEvent;
 use proto::event::{Events, Told, Watch};
 use proto::reply::Unserved;
 use proto::status::Consistency;

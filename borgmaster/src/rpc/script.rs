@@ -4,7 +4,7 @@
 //! own machine, and only until that run has ended.
 
 use callers::{Caller, Deed, Turn, caller_of};
-use cell::internal::ScriptRun;
+use cell::live::script::ScriptRun;
 use cell::live::view::Question;
 use cell::live::{ExtendedOp, Op, State};
 use proto::mutate::Mutation;

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use cell::internal::ExtendedEvent;
 use cell::live::Timestamp;
+use cell::live::view::describe::ExtendedEvent;
 
 /// Time for which a failure needs attention.
 const RECENT_MS: u64 = 3_600_000;

@@ -31,7 +31,7 @@ mod table;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use cell::internal::ExtendedEvent;
+use cell::live::view::describe::ExtendedEvent;
 use cell::live::{State, Timestamp};
 pub use login::Logins;
 use proto::web::PlacementUsage;

@@ -9,7 +9,6 @@ use crate::{FieldFault, Place, Words, contents, runs};
 /// Why a generated job is not valid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-#[non_exhaustive]
 pub struct Refusal {
     /// Path of the wrong field, such as `limit.ram`. It is empty if the mistake is in no field.
     pub field: String,

@@ -218,7 +218,10 @@ fn options(words: Words) -> serde_saphyr::Options {
         with_snippet: false,
         strict_booleans: is_as_typed,
         leading_zero_numbers_as_strings: is_as_typed,
-        underscored_numbers_as_strings: is_as_typed,
+        allow_numeric_underscores: !is_as_typed,
+        coerce_quoted_scalars: true,
+        // The parser would drop a tag such as `!str`, and read `!str 5` as a number.
+        tag_policy: serde_saphyr::options::TagPolicy::RejectUnsupported,
     }
 }
 
@@ -295,6 +298,17 @@ mod tests {
     use super::*;
 
     const JOB: &str = "name: web\npriority: 50\nlimit: {cpu: 1, ram: 1GiB}\n";
+
+    #[test]
+    fn numbers_may_have_quotes_and_unknown_tags_are_refused() {
+        let count = |count: &str| {
+            let jobs = parse(&format!("{JOB}count: {count}\n"), Words::AsYaml).map(|it| it.jobs);
+            jobs.map(|jobs| jobs[0].spec.count).map_err(|fault| fault.line)
+        };
+        assert_eq!(count("\"3\""), count("3"));
+        assert_ne!(count("3"), count("4"));
+        assert_eq!(count("!int 3"), Err(4));
+    }
 
     #[test]
     fn a_text_holds_one_job_or_several_in_either_form() {

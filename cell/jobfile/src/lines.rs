@@ -77,7 +77,7 @@ fn lines_by_path(text: &str) -> BTreeMap<String, u64> {
     // Lists and maps that have begun and not ended, each with its path.
     let mut open: Vec<(String, Next)> = Vec::new();
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
-        if matches!(event, Event::SequenceEnd | Event::MappingEnd) {
+        if matches!(event, Event::SequenceEnd { .. } | Event::MappingEnd { .. }) {
             open.pop();
         }
         if !event.is_node() {
@@ -87,9 +87,9 @@ fn lines_by_path(text: &str) -> BTreeMap<String, u64> {
         let path = path.unwrap_or_default();
         // A key comes before its value, which may begin on a later line.
         lines.entry(path.clone()).or_insert(span.start.line() as u64);
-        if matches!(event, Event::SequenceStart(..)) {
+        if matches!(event, Event::SequenceStart { .. }) {
             open.push((path, Next::Item(0)));
-        } else if matches!(event, Event::MappingStart(..)) {
+        } else if matches!(event, Event::MappingStart { .. }) {
             open.push((path, Next::Key));
         }
     }
@@ -105,7 +105,7 @@ impl Next {
                 format!("{around}[{index}]")
             }
             Self::Key => {
-                let key = if let Event::Scalar(key, ..) = node { key } else { "?" };
+                let key = if let Event::Scalar { value: key, .. } = node { key } else { "?" };
                 let key = crate::alias::canonical(around, key);
                 let dot = if around.is_empty() { "" } else { "." };
                 let path = format!("{around}{dot}{key}");

@@ -23,23 +23,18 @@ pub struct Live {
     #[serde(default)]
     pub budgets_evicting_unready: BTreeSet<usize>,
     /// By name, the nodes that are protected or have attach limits. This is unstable.
-    #[doc(hidden)]
     #[serde(default)]
     pub drained_nodes: BTreeMap<String, DrainedNode>,
     /// By name, `status.capacity` of the nodes that state it. This is unstable.
-    #[doc(hidden)]
     #[serde(default)]
     pub node_capacities: BTreeMap<String, Amounts>,
     /// For each `DaemonSet/NAMESPACE/NAME`, its pod before that is pinned to a node. This is unstable.
-    #[doc(hidden)]
     #[serde(default)]
     pub daemon_sets: BTreeMap<String, Pod>,
     /// The controllers whose replicas keep running. This is unstable.
-    #[doc(hidden)]
     #[serde(default)]
     pub services: Vec<ReplicatedService>,
     /// What changes over time, if the cluster was recorded. This is unstable.
-    #[doc(hidden)]
     #[serde(default)]
     pub recording: Option<super::recording::Recording>,
 }
@@ -66,7 +61,6 @@ pub struct LivePod {
     #[serde(default)]
     pub is_unready: bool,
     /// What evicting the pod would do. This is unstable.
-    #[doc(hidden)]
     #[serde(default)]
     pub eviction: Eviction,
 }
@@ -105,7 +99,6 @@ impl Volume {
     ];
 
     /// Whether a node matches the volume's node affinity. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_affinity_to(&self, node: &super::Node) -> bool {
         self.affinity

@@ -8,13 +8,13 @@
 //!
 //! Source: the Kubernetes API (`core/v1`, `policy/v1`) as of v1.36.
 
-pub(crate) mod eviction;
+pub mod eviction;
 mod live;
 mod pod;
-pub(crate) mod recording;
+pub mod recording;
 mod requests;
 mod selector;
-pub(crate) mod service;
+pub mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -102,7 +102,6 @@ impl RecordedBudget {
     }
 }
 
-#[doc(hidden)]
 impl Cell {
     /// Returns the facts over time, if the cell is the recording of a Kubernetes cluster. This is unstable.
     #[inline]
@@ -126,7 +125,6 @@ impl Cell {
     }
 }
 
-#[doc(hidden)]
 impl Objects {
     /// Adds the pods of a new last job, whose tasks are copies of those at these positions of another job. This is unstable.
     pub fn copy_job(&mut self, job: JobId, positions: impl Iterator<Item = u32>) {

@@ -105,21 +105,18 @@ impl Closure {
 
 impl State {
     /// Returns why a machine is closed, if it is.
-    #[doc(hidden)]
     #[must_use]
     pub fn closure(&self, machine: MachineId) -> Option<&Closure> {
         self.extended.closures.get(&machine.0)
     }
 
     /// Iterates over the machines that are closed or on trial.
-    #[doc(hidden)]
     pub fn closures(&self) -> impl Iterator<Item = (MachineId, &Closure)> {
         self.extended.closures.iter().map(|(&machine, closure)| (MachineId(machine), closure))
     }
 
     /// Iterates over the machines that are open, but not to a job or its owner. A job whose tasks belong to machines has
     /// nowhere else to go, and is not kept out.
-    #[doc(hidden)]
     pub fn closed_to_job(&self, slot: JobId) -> impl Iterator<Item = MachineId> {
         let keeps_out = move |closure: &Closure| {
             !closure.is_on_trial
@@ -134,7 +131,6 @@ impl State {
     }
 
     /// Returns whether a job's tasks are bound to machines, by their volumes or as one task per machine.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_homes(&self, slot: JobId) -> bool {
         let job = self.job_at(slot);

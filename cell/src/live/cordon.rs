@@ -34,7 +34,6 @@ impl State {
     }
 
     /// Returns whether a task has to leave its machine at this time because the machine is drained.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_drained_off(&self, id: TaskId, now: Timestamp) -> bool {
         let Some(place) = self.task_place(id) else { return false };
@@ -50,7 +49,6 @@ impl State {
     }
 
     /// Returns the cordon of a machine, if it has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn cordon_status(&self, machine: MachineId) -> Option<CordonStatus> {
         let Cordon { deadline } = self.cordon(machine)?;

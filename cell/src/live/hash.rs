@@ -63,9 +63,7 @@ fn of(kind: Kind, record: &impl Serialize) -> u128 {
     let record = (kind as u8, record);
     match postcard::serialize_with_flavor(&record, &mut buffer) {
         Ok(()) => xxh3_128(&buffer.bytes[..buffer.len]),
-        Err(_) => {
-            xxh3_128(&postcard::to_vec(&record).expect("records of a state can be written"))
-        }
+        Err(_) => xxh3_128(&postcard::to_vec(&record).expect("records of a state can be written")),
     }
 }
 

@@ -38,21 +38,21 @@ mod blob;
 mod charge;
 mod check;
 mod choice;
-pub(crate) mod closure;
-pub(crate) mod cordon;
+pub mod closure;
+pub mod cordon;
 mod details;
 mod disruption;
 pub mod estimate;
 mod export;
 mod extended;
-pub(crate) mod gpu_only;
+pub mod gpu_only;
 mod hash;
 mod history;
 mod home;
 mod members;
 mod op;
 mod outcome;
-pub(crate) mod past;
+pub mod past;
 mod ports;
 mod queue;
 mod quota;
@@ -60,7 +60,7 @@ mod record;
 mod rules;
 mod saved;
 mod schedule;
-pub(crate) mod script;
+pub mod script;
 mod services;
 mod session;
 mod settings;
@@ -155,7 +155,6 @@ pub enum Mutation {
 pub const UPDATE_FAILURES_MAX: u32 = 3;
 
 /// The jobs of a state at one time, for a thread that needs nothing else of the state. This is unstable.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct JobRecords(CowChunks<Option<JobRecord>>);
 
@@ -429,7 +428,6 @@ impl State {
     }
 
     /// Returns the records of all jobs as they are now. It copies none of them. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn job_records(&self) -> JobRecords {
         JobRecords(self.jobs.clone())

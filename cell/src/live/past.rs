@@ -117,28 +117,24 @@ impl TaskRecord {
     }
 
     /// Returns the machines on which the task's latest starts have failed.
-    #[doc(hidden)]
     #[must_use]
     pub fn failed_start_machines(&self) -> &[MachineId] {
         self.past.as_ref().map_or(&[], |past| &past.failed_starts.machines)
     }
 
     /// Returns the latest run that has ended.
-    #[doc(hidden)]
     #[must_use]
     pub fn last_run(&self) -> Option<&LastRun> {
         self.past.as_ref()?.last_run.as_ref()
     }
 
     /// Returns the fault of the cell that ended the latest run, if there was one.
-    #[doc(hidden)]
     #[must_use]
     pub fn last_fault(&self) -> Option<CellFault> {
         if let EndCause::Fault(fault) = self.last_run()?.cause { Some(fault) } else { None }
     }
 
     /// Returns the present or the last placement, if the task's program was started there.
-    #[doc(hidden)]
     #[must_use]
     pub fn last_start(&self) -> Option<Start> {
         if let Phase::Running { place, started_at: Some(_), .. } = self.phase {
@@ -151,7 +147,6 @@ impl TaskRecord {
 
 impl State {
     /// Returns the fault of the cell that an event is about. Only the latest run of each task is known.
-    #[doc(hidden)]
     #[must_use]
     pub fn fault_behind(&self, event: &super::Event) -> Option<CellFault> {
         use super::TaskStep::{Evicted, Exited};

@@ -116,7 +116,6 @@ impl State {
     /// Such a scheduler knows neither the order of a discipline nor its reservations. From version 6 of the rules on, it
     /// may start a gang if the queue has no discipline. The state does not check a gang's rack or its growth, so gangs
     /// with `gang_rack` or `gang_min` stay with the master.
-    #[doc(hidden)]
     #[must_use]
     pub fn takes_proposals_for(&self, slot: JobId) -> bool {
         let run = &self.job_at(slot).spec.run;

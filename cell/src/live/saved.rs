@@ -257,9 +257,7 @@ impl State {
 
     /// Reads a state as a version of this program does that knows the rules up to `newest`.
     pub(super) fn from_bytes_under(newest: u32, bytes: &[u8]) -> Result<Self, SavedError> {
-        let (format, rest) = bytes
-            .split_first_chunk()
-            .ok_or(SavedError::Malformed)?;
+        let (format, rest) = bytes.split_first_chunk().ok_or(SavedError::Malformed)?;
         let found = u32::from_le_bytes(*format);
         if found > newest {
             return Err(SavedError::TooNew { found, newest });

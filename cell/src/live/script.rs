@@ -82,7 +82,6 @@ impl TaskRecord {
 
 impl State {
     /// Returns the task of a batch script, as long as this run of it has not ended.
-    #[doc(hidden)]
     #[must_use]
     pub fn script_task(&self, run: ScriptRun) -> Option<TaskId> {
         let id = self.task_id(run.task)?;
@@ -96,14 +95,12 @@ impl State {
 
     /// Returns whether a job's owner was revoked after the job had been submitted. Its script must then not prolong the
     /// owner's stay in the cell.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_of_revoked_owner(&self, job: &JobRecord) -> bool {
         self.extended.revoked_below.get(&job.spec.user).is_some_and(|&number| job.uid < number)
     }
 
     /// Returns the variables of a placed task of a batch script that depend on the state of the cell.
-    #[doc(hidden)]
     #[must_use]
     pub fn script_variables(&self, id: TaskId, script: &ScriptSpec) -> Vec<(&'static str, String)> {
         let job = self.job_at(id.job);

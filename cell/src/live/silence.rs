@@ -13,7 +13,6 @@ const NEW_CELL_BATCH_SILENCE_MS: u64 = 300_000;
 
 impl JobRecord {
     /// Returns whether the job's tasks run to completion and serve nobody, so that a restart discards their work.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_batch(&self) -> bool {
         self.kind == JobKind::Job
@@ -45,7 +44,6 @@ impl State {
     }
 
     /// Returns whether a placed task gets more patience than a service when its machine is silent.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_waited_for(&self, id: TaskId) -> bool {
         // A drain is how an operator says that a silent machine will not come back.
@@ -53,7 +51,6 @@ impl State {
     }
 
     /// Returns for how much longer than `silent_after_ms` the machine of a placed task may be silent, in milliseconds.
-    #[doc(hidden)]
     #[must_use]
     pub fn extra_silence_ms(&self, id: TaskId) -> u64 {
         if !self.is_waited_for(id) {
@@ -69,7 +66,6 @@ impl State {
     }
 
     /// Returns whether the machine of a task has been down for long enough to replace the task, by the times in the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_task_given_up(&self, id: TaskId, now: Timestamp) -> bool {
         self.task_place(id).is_some_and(|place| {

@@ -50,7 +50,6 @@ impl State {
 
     /// Returns whether nobody would gain if the task of a gang were given up on its silent machine. That would stop the rest of
     /// the gang, which cannot be undone, although the gang could not start again and no other task needs its room.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_gang_better_left(&self, id: TaskId) -> bool {
         let job = self.job_at(id.job);

@@ -73,7 +73,6 @@ macro_rules! run_types {
             pub const FIELDS: [&str; 6] = *Self::ALL_FIELDS.first_chunk().expect("no field is ever removed");
 
             /// The paths of all fields in a job.
-            #[doc(hidden)]
             pub const ALL_FIELDS: [&str; [$(stringify!($new)),*].len()] = [$(concat!("run.", stringify!($new))),*];
 
             /// Iterates over the paths of the fields that are not left out.

@@ -123,7 +123,6 @@ run_types! {
         pub error_output: Option<String>,
         /// Marks the job as a Slurm batch script. `borgcfg submit` fills this field in, together
         /// with a `command` that starts the script, so you do not write it yourself.
-        #[doc(hidden)]
         #[serde(skip_serializing_if = "Option::is_none")]
         pub script: Option<ScriptSpec>,
         /// Seconds of running time between two checkpoints of a task, 1..=31536000. The program saves

@@ -42,7 +42,6 @@ const SPREAD_MAX: f64 = 20.0;
 
 /// A figure.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Chart {
     /// Title, for screen readers and the PDF's properties. It is not drawn: papers have captions.
     pub title: String,
@@ -59,7 +58,6 @@ pub struct Chart {
 
 /// A pair of axes with its series.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Panel {
     /// Title above it; may be empty.
     pub title: String,
@@ -73,7 +71,6 @@ pub struct Panel {
 
 /// An axis.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Axis {
     /// Label, with the unit.
     pub label: String,
@@ -91,7 +88,6 @@ pub struct Axis {
 
 /// How a series is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Mark {
     /// A line, with errors as a band.
     Line,
@@ -113,7 +109,6 @@ pub enum Mark {
 
 /// Values that belong together.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Series {
     /// Name in the legend; may be empty.
     pub name: String,
@@ -131,7 +126,6 @@ pub struct Series {
 
 /// A point of a series.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Datum {
     /// Horizontal value.
     pub x: f64,

@@ -33,7 +33,6 @@ const SIZES: [Size; 3] = [
 
 /// A table of formatted values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Table {
     /// Heads of the columns.
     pub columns: Vec<String>,

@@ -12,7 +12,7 @@
 //! `play` holds a replay of any trace against a live cell. Both reach the cell by `borgcfg`.
 
 pub(crate) mod borgcfg;
-pub(crate) mod play;
+pub mod play;
 pub mod real;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
 use anyhow::Context;
-use fauxmaster::internal::find_policy;
+use fauxmaster::kube::config::find_policy;
 use fauxmaster::{InflateError, InflateOptions, InflationPoint, inflate};
 use scheduler::{Policy, UnknownPolicy};
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use fauxmaster::internal::find_policy;
+use fauxmaster::kube::config::find_policy;
 use serde::Serialize;
 
 use super::results::{GpuResults, Point};

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use cell::Band;
-use fauxmaster::internal::{Focus, title};
+use fauxmaster::focus::Focus;
+use fauxmaster::measure::names::title;
 use replay::metrics::{Unit, WIDTHS};
 use replay::{Point as Moment, Report};
 

@@ -17,7 +17,7 @@ pub(super) const LAYOUT: Layout = Layout {
             other: "",
         },
     ],
-    options: fauxmaster::internal::option_groups,
+    options: fauxmaster::program::help::option_groups,
     examples: &[
         "experiments run examples/tutorial.yaml --out out/tutorial",
         "experiments schema > study.schema.json",

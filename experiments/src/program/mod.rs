@@ -7,7 +7,7 @@
 
 mod gap;
 mod help;
-pub(crate) mod interpreter;
+pub mod interpreter;
 mod replay_summary;
 mod report;
 mod study;
@@ -24,7 +24,7 @@ use anyhow::Context;
 use clap::{Parser, Subcommand};
 use fauxmaster::Start;
 use fauxmaster::args::TraceArgs;
-use fauxmaster::internal::DetailArgs;
+use fauxmaster::detail::DetailArgs;
 use fauxmaster::kube::config::policy_by_name;
 use signal_hook::consts::{SIGHUP, SIGTERM};
 
@@ -34,7 +34,6 @@ use self::report::{answer, compare_beside, gpu};
 use self::terminal::with_progress;
 pub use self::verify::{compare_again, verify};
 use crate::ablation::{AblationOptions, ablation};
-#[doc(hidden)]
 pub use crate::compat::{replay, replay_with};
 use crate::fidelity::play::{FidelityArgs, Serve, Served};
 use crate::fidelity::real::LocalCell;
@@ -271,8 +270,8 @@ struct VerifyCommand {
 /// ([`scheduler::own::add_policy`]) are known by their names.
 pub fn main() -> ExitCode {
     let _protection = user_files::Protection::begin();
-    ::traces::internal::use_cache();
-    fauxmaster::internal::progress::show_as("experiments");
+    ::traces::cache::use_cache();
+    fauxmaster::progress::show_as("experiments");
     ::terminal::run_with("experiments", &help::LAYOUT, |cli: Cli| {
         interrupt::listen().context("cannot listen for ctrl-c")?;
         run(cli.command).map(exit_code)

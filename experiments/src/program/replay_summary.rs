@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use fauxmaster::autoscaling::of_autoscaled;
-use fauxmaster::internal::{ASKED_FOR, Detail, Measure, Printed, Run, Units, shortened};
+use fauxmaster::detail::{Detail, Printed, shortened};
+use fauxmaster::focus::{ASKED_FOR, Measure};
+use fauxmaster::run::Run;
+use fauxmaster::units::Units;
 
 use crate::chart::table::Table;
 use crate::number;

@@ -3,7 +3,9 @@
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use fauxmaster::internal::{BRIEF_LINES_MAX, Detail, find_policy, policy_files};
+use fauxmaster::detail::{BRIEF_LINES_MAX, Detail};
+use fauxmaster::kube::config::find_policy;
+use fauxmaster::policy_files;
 use fauxmaster::{Start, notes};
 use scheduler::Policy;
 use serde::Serialize;
@@ -282,10 +284,10 @@ pub(crate) fn run_replays(
 ) -> anyhow::Result<()> {
     let ReportArgs { threads, out, json, quiet } = report;
     let writer = Writer::begin(out, *threads)?;
-    let work = plan.shared().read_streamed(traces::internal::Sizes::USUAL)?;
+    let work = plan.shared().read_streamed(traces::stream::Sizes::USUAL)?;
     // The folder may hold the inputs that are now known.
     folder::check(out)?;
-    let mut notes = detail.notes(&traces::internal::own_findings(&work.recording));
+    let mut notes = detail.notes(&traces::remarks::own_findings(&work.recording));
     notes.extend(plan.shared().series_notes(&work));
     let mut lines_left = BRIEF_LINES_MAX;
     for line in notes.iter().filter(|_| !*quiet) {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use ::terminal::Table;
 use anyhow::Context;
-use fauxmaster::internal::progress::{Line, long_step};
+use fauxmaster::progress::{Line, long_step};
 use indicatif::{HumanDuration, ProgressBar, ProgressState, ProgressStyle};
 
 use crate::answer::detail_of;

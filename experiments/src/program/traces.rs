@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ::traces::internal::PUBLIC_NAMES;
+use ::traces::formats::not_found::PUBLIC_NAMES;
 use anyhow::Context;
 
 use super::terminal::print;

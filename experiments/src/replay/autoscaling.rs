@@ -1,7 +1,7 @@
 //! The page's table of figures as submitted and under the autoscaler.
 
 use fauxmaster::autoscaling::rows;
-use fauxmaster::internal::Run;
+use fauxmaster::run::Run;
 use replay::Report;
 use serde::Serialize;
 

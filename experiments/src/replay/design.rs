@@ -5,7 +5,7 @@ use std::ffi::OsStr;
 use anyhow::{bail, ensure};
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Arg, Command};
-use fauxmaster::internal::{RunConfig, queues};
+use fauxmaster::run::{RunConfig, queues};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};

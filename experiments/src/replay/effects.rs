@@ -1,8 +1,8 @@
 //! How each policy differs from the first in every metric, and the conclusion that follows.
 
-use fauxmaster::internal::{ColumnFormat, Units};
 use fauxmaster::metrics::distinct;
 use fauxmaster::stats::{Interval, difference_of};
+use fauxmaster::units::{ColumnFormat, Units};
 use replay::metrics::{Row, Unit};
 use serde::Serialize;
 
@@ -30,7 +30,6 @@ pub(super) const RELATIVE_MIN: f64 = 0.05;
 
 /// A policy against the first one, in one number.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Effect {
     /// The policy.
     pub policy: String,
@@ -153,7 +152,6 @@ impl Effect {
 
 /// What the data says about one policy.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Conclusion {
     /// The verdict in one sentence.
     pub verdict: String,

@@ -1,6 +1,7 @@
 //! Which policy needs the fewest nodes for a recorded Kubernetes cluster.
 
-use fauxmaster::internal::{FinalDrain, Measure};
+use fauxmaster::focus::Measure;
+use fauxmaster::kube::final_drain::FinalDrain;
 use fauxmaster::metrics::amount;
 use replay::metrics::Unit;
 use replay::{Report, Start};

@@ -9,7 +9,7 @@
 //! the same resamples and the same machines, at each offered load.
 
 mod autoscaling;
-pub(crate) mod design;
+pub mod design;
 pub mod effects;
 pub(crate) mod explore;
 pub(crate) mod fewest_nodes;
@@ -24,14 +24,17 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 
 use anyhow::Context;
-use fauxmaster::internal::{
-    FinalDrain, Focus, LastState, Run, RunConfig, find_policy, policy_files,
-};
+use fauxmaster::focus::Focus;
+use fauxmaster::kube::config::find_policy;
+use fauxmaster::kube::final_drain::{FinalDrain, LastState};
+use fauxmaster::policy_files;
 use fauxmaster::replay::FactorArg;
+use fauxmaster::run::{Run, RunConfig};
 use fauxmaster::scenario::check_recorded;
 use fauxmaster::work::Work;
 use rayon::prelude::*;
-use replay::internal::{Failure, Replayed};
+use replay::failure::Failure;
+use replay::replayed::Replayed;
 use replay::{Options, Report, Scenario, Unbalanced};
 use scheduler::{Accounting, UnknownPolicy};
 use serde::{Deserialize, Serialize};
@@ -40,7 +43,6 @@ use warnings::Warning;
 
 use self::design::ReplayDesign;
 use self::results::ReplayResults;
-#[doc(hidden)]
 pub use crate::compat::{ReplayFlags, ReplaySettings, load};
 use crate::manifest::Seeds;
 use crate::output::Output;
@@ -369,7 +371,7 @@ impl Repeatable for Replays<Work> {
 
     fn load(flags: ReplayDesign) -> anyhow::Result<Self> {
         let plan = ReplayPlan::of_design(flags).context(STORED_FLAGS)?;
-        Ok(Self { work: plan.shared().read_streamed(traces::internal::Sizes::USUAL)?, plan })
+        Ok(Self { work: plan.shared().read_streamed(traces::stream::Sizes::USUAL)?, plan })
     }
 
     fn doctor(&mut self) -> &mut Doctor {

@@ -1,8 +1,8 @@
 //! Files of the replay experiment that are the same, byte for byte, on every run with the same
 //! flags.
 
-use fauxmaster::internal::Units;
 use fauxmaster::metrics;
+use fauxmaster::units::Units;
 use replay::Report;
 use serde::Serialize;
 use traces::Doctor;

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::builder::TypedValueParser;
-use fauxmaster::internal::{Focus, find_policy, queues};
+use fauxmaster::focus::Focus;
+use fauxmaster::kube::config::find_policy;
 use fauxmaster::metrics::{amount, distinct};
+use fauxmaster::run::queues;
 use replay::Scenario;
 use replay::metrics::METRICS;
 use serde_json::{Value, json};
@@ -13,7 +15,6 @@ use super::autoscaling::AutoscalingView;
 use super::design::ReplayDesign;
 use super::results::{LoadResults, ReplayResults};
 use super::table::tables;
-#[doc(hidden)]
 pub use crate::compat::page;
 use crate::number;
 use crate::plot::over_time::captions;

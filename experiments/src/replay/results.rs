@@ -2,8 +2,11 @@
 
 use cell::Band;
 use clap::builder::TypedValueParser;
-use fauxmaster::internal::{AGAINST_RECORD, Coverage, FinalDrain, Focus, METERED, queues};
+use fauxmaster::focus::{AGAINST_RECORD, Focus};
+use fauxmaster::kube::final_drain::FinalDrain;
+use fauxmaster::metered::{Coverage, METERED};
 use fauxmaster::metrics::{accounting, distinct};
+use fauxmaster::run::queues;
 use fauxmaster::stats::{Interval, difference_of};
 use replay::metrics::Row;
 use replay::{BandReport, Report, Scenario};
@@ -47,7 +50,6 @@ pub struct ReplayResults {
 
 /// Results at one offered load.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct LoadResults {
     /// The load that was asked for, or else the measured one.
     pub offered_load: f64,

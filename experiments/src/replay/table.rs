@@ -1,7 +1,9 @@
 //! The tables of metrics on the page and in the terminal: a row for each policy.
 
-use fauxmaster::internal::{AGAINST_RECORD, ColumnFormat, Measure, Units, title};
+use fauxmaster::focus::{AGAINST_RECORD, Measure};
+use fauxmaster::measure::names::title;
 use fauxmaster::metrics::distinct;
+use fauxmaster::units::{ColumnFormat, Units};
 use replay::Report;
 use replay::metrics::Row;
 use serde::Serialize;

@@ -1,6 +1,6 @@
 //! What a comparison says about a job log or a GPU cluster, and how far the record bears the replay out.
 
-use fauxmaster::internal::{Focus, Measure};
+use fauxmaster::focus::{Focus, Measure};
 use fauxmaster::metrics::{amount, distinct};
 use replay::Report;
 use replay::metrics::{Row, Unit};

@@ -3,8 +3,8 @@
 //! A figure is made twice. Its CSV has the names of levels and whole intervals, and keeps its bytes from version to
 //! version. What is drawn has labels, and intervals within the metric's range.
 
-use fauxmaster::internal::title;
 use fauxmaster::measure::Form;
+use fauxmaster::measure::names::title;
 use fauxmaster::metrics::distinct;
 
 use super::figure::{Group, Layout, Part};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use traces::internal::{Substitute, input_path};
+use traces::input::{Substitute, input_path};
 
 use super::plan::Plan;
 use super::report::{is_inside, rename_to_backup};

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
-use fauxmaster::internal::{
-    Observer, Run as Replay, Settings, Stage, comparable_defaults, run_of, settings_of,
-};
+use fauxmaster::measure::observe::{Observer, Stage};
+use fauxmaster::measure::settings::{Settings, comparable_defaults, settings_of};
 use fauxmaster::measure::{Input, Measured, Setup, program_hash};
+use fauxmaster::run::Run as Replay;
 use scheduler::Policy;
 use serde::{Deserialize, Serialize};
-use traces::internal::{Substitute, with_inputs};
+use traces::input::{Substitute, with_inputs};
 
 use super::code::Call;
 use super::file::{Map, Run};
@@ -310,7 +310,7 @@ impl<'h> Lab<'h> {
     pub(super) fn share_machine_model(&self, run: Run, configurations: &mut [Vec<String>]) {
         // What is wrong with a configuration is told when it is requested.
         let is = |arguments: &[String], what: fn(&Replay) -> bool| {
-            self.setup(run, arguments, false).is_ok_and(|it| run_of(&it).is_some_and(what))
+            self.setup(run, arguments, false).is_ok_and(|it| it.replay().is_some_and(what))
         };
         if run == Run::Replay && configurations.iter().any(|it| is(it, Replay::rules_pool_out)) {
             let pooled = configurations.iter_mut().filter(|it| is(it, Replay::pools));

@@ -1,6 +1,6 @@
 //! What figures and tables call factors, levels and metrics. A level that saw the future is named an oracle.
 
-use fauxmaster::internal::title;
+use fauxmaster::measure::names::title;
 use fauxmaster::metrics::distinct;
 
 use super::code::parameter_name;

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use fauxmaster::internal::{ASKED_FOR, Better, better, custom_quantity};
+use fauxmaster::focus::ASKED_FOR;
+use fauxmaster::measure::names::{Better, better, custom_quantity};
 use fauxmaster::measure::{Quantity, quantity};
 use fauxmaster::metrics::distinct;
 

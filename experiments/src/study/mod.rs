@@ -21,7 +21,7 @@ mod benchmark;
 mod bundle;
 mod caption;
 mod cautions;
-pub(crate) mod code;
+pub mod code;
 mod confounders;
 mod design;
 mod draw;
@@ -38,7 +38,7 @@ mod on_cell;
 mod options;
 mod page;
 mod plan;
-pub(crate) mod reads;
+pub mod reads;
 mod received;
 mod report;
 mod results;
@@ -51,7 +51,7 @@ mod traps;
 mod variables;
 mod verify;
 mod view;
-pub(crate) mod why;
+pub mod why;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -86,7 +86,6 @@ pub use crate::public_traces::DataArgs;
 
 /// Where and how a study is run. Apart from `quick`, no result depends on it.
 #[derive(Clone, Debug, clap::Args)]
-#[non_exhaustive]
 pub struct StudyArgs {
     /// Output folder: new, empty, or from an earlier study
     ///
@@ -138,7 +137,6 @@ pub struct StudyArgs {
 
 /// What does the runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-#[non_exhaustive]
 pub enum Engine {
     /// Run on this computer, in threads of this process.
     Local,
@@ -150,7 +148,6 @@ pub enum Engine {
 
 /// How far a study is.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Status {
     /// Number of runs in all.
     pub run_count: usize,
@@ -167,7 +164,6 @@ pub struct Status {
     /// Whether the page and all other files were written.
     pub is_written: bool,
     /// The warnings without which the results would mislead. The text has them too. This is unstable.
-    #[doc(hidden)]
     pub warnings: Vec<String>,
     /// What to tell the user.
     pub text: String,

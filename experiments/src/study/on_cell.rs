@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
-use cell::internal::Cause;
+use cell::live::view::cause::Cause;
 use serde::{Deserialize, Serialize};
 
 use super::host::Host;
@@ -63,7 +63,7 @@ impl ListedTask {
 /// Refuses a folder that the cell's tasks cannot see.
 pub(super) fn check_folder(folder: &Path) -> anyhow::Result<()> {
     ensure!(
-        !cell::internal::is_hidden_from_tasks(folder),
+        !cell::container::is_hidden_from_tasks(folder),
         "the tasks of a cell cannot see `{}`: use a folder on a shared file system",
         folder.display()
     );

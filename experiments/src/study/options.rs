@@ -1,7 +1,7 @@
 //! The options of a study's command, as its parser knows them.
 
 use clap::{Arg, ArgAction, Args, FromArgMatches};
-use fauxmaster::internal::RunConfig;
+use fauxmaster::run::RunConfig;
 use serde_json::{Value, json};
 
 use super::file::{Mistake, Run, hint, mistake};

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::{Sampling, WarmUpTooLong, metrics_for};
+use fauxmaster::focus::metrics_for;
 use fauxmaster::metrics::distinct;
+use fauxmaster::run::WarmUpTooLong;
+use fauxmaster::skewed_interval::Sampling;
 use serde::{Deserialize, Serialize};
 
 use super::benchmark::Benchmark;

@@ -222,7 +222,7 @@ impl Files {
         let mut files = Self { warnings: traps::warnings(plan, records), ..Self::default() };
         // Captions state defaults that depend on the format of the trace.
         let copies = inputs::copies_in(folder, &plan.inputs);
-        traces::internal::with_inputs(&copies, &mut Default::default(), || match &plan.benchmark {
+        traces::input::with_inputs(&copies, &mut Default::default(), || match &plan.benchmark {
             Some(benchmark) => benchmark::add_files(&mut files, benchmark, &plan.studies, records),
             None => plan.studies.iter().for_each(|study| {
                 files.add(&study.with_measured_metrics(records), records, &plan.inputs)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
-use fauxmaster::internal::{Sampling, skewed_interval};
+use fauxmaster::skewed_interval::{Sampling, skewed_interval};
 use fauxmaster::stats::difference_of;
 use warnings::Warning;
 

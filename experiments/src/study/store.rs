@@ -12,8 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use fauxmaster::internal::{Coverage, Extent};
 use fauxmaster::measure::Measured;
+use fauxmaster::measure::values::Extent;
+use fauxmaster::metered::Coverage;
 use serde::{Deserialize, Serialize};
 use warnings::Warning;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fauxmaster::internal::{Coverage, METERED};
+use fauxmaster::metered::{Coverage, METERED};
 use warnings::Warning;
 
 use super::code::parameter_name;

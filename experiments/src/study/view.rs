@@ -146,7 +146,7 @@ impl Metric {
                 format!("`{}` is a curve: draw it with `kind: lines` and without `x`", self.name),
             ),
             Form::Schedule => mistake(field, "draw `schedule` with `kind: gantt`"),
-            Form::Distribution(_) | _ => mistake(
+            Form::Distribution(_) => mistake(
                 field,
                 format!("`{}` is a distribution: draw it with `kind: cdf`", self.name),
             ),

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use clap::FromArgMatches;
-use fauxmaster::internal::RunConfig;
 use fauxmaster::measure::Command;
+use fauxmaster::run::RunConfig;
 use serde_json::Value;
 
 use crate::site::{Row, Site};

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cell::TaskId;
-use scheduler::internal::{Advice, Advisor};
+use scheduler::advisor::Advisor;
+use scheduler::stage::Advice;
 use traces_kube::recording::mirror::News;
 
 use crate::Options;

@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow, ensure};
 use kube_watch::Update;
 use scheduler::Policy;
-use scheduler::internal::Advisor;
+use scheduler::advisor::Advisor;
 use tokio::sync::oneshot;
 
 use self::decider::Decider;

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use cell::{Resources, TaskId};
 use foldhash::HashMap;
 use jiff::Timestamp;
-use scheduler::internal::{Advice, Advisor};
+use scheduler::advisor::Advisor;
 use scheduler::own::view::Past;
+use scheduler::stage::Advice;
 use traces_kube::recording::mirror::{Mirror, MirroredPod};
 use traces_kube::recording::mirror_cell::MirrorCell;
 

@@ -9,7 +9,6 @@ use crate::report::{Report, Unbalanced};
 
 /// Error: a replay has no valid result.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Failure {
     /// Tasks were lost or counted twice.
     Unbalanced(Unbalanced),

@@ -49,7 +49,6 @@ pub struct Probe {
 
 /// The harm that a search accepts, in billionths. `None` accepts any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct HarmLimits {
     /// The maximum of the metric `cpu_unserved`.
     pub cpu_unserved: Option<u32>,
@@ -66,7 +65,6 @@ fn allowance(billionths: Option<u32>, amount: u128) -> u128 {
 /// Returns the number of machines on which a search looks for a deciding task: a tenth fewer than its result, and at least
 /// two fewer. Returns `None` if the result is closer than that to the bound.
 #[must_use]
-#[doc(hidden)]
 pub fn clearly_fewer(machine_count: usize, lower_bound: usize) -> Option<usize> {
     let count = machine_count.min(most_for(lower_bound));
     count.checked_sub(count.div_ceil(10).max(2)).filter(|&fewer| fewer >= lower_bound)
@@ -80,7 +78,6 @@ impl Probe {
     }
 
     /// Returns the number of machines at which the search ends. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub const fn machines_max(self) -> usize {
         self.machines_max
@@ -93,14 +90,12 @@ impl Probe {
     }
 
     /// Returns the same for a replay that runs to its end and names a deciding task. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub const fn seeking_deciding_task(self) -> Self {
         Self { gives_up: false, seeks_deciding_task: true, ..self }
     }
 
     /// Returns the same with limits on the harm of overcommitment. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn within(self, harm_limits: HarmLimits, history: &History, options: &Options) -> Self {
         let demand = harm_limits
@@ -114,7 +109,6 @@ impl Probe {
 
     /// Returns the same for a replay whose demand for CPU has no bound, as when a restarted task repeats its usage. This is
     /// unstable.
-    #[doc(hidden)]
     #[must_use]
     pub const fn with_unbounded_demand(self) -> Self {
         Self { hopeless_milli_cpu_us: u128::MAX, ..self }

@@ -29,13 +29,13 @@
 //! seed.
 
 mod accounts;
-mod both;
+pub mod both;
 mod controllers;
-mod demand;
+pub mod demand;
 pub mod describe;
 mod draw;
-mod engine;
-mod failure;
+pub mod engine;
+pub mod failure;
 pub mod fewest;
 #[cfg(test)]
 mod fixtures;
@@ -47,22 +47,22 @@ pub mod metrics;
 pub mod offered_load;
 mod options;
 mod pool;
-mod priorities;
+pub mod priorities;
 mod progress;
 pub mod records;
-mod redeploy;
-mod replayed;
+pub mod redeploy;
+pub mod replayed;
 mod report;
-mod right_size;
-mod scenario;
+pub mod right_size;
+pub mod scenario;
 pub mod speeds;
 pub mod steady;
 pub mod synthetic;
 mod tally;
-mod usage;
+pub mod usage;
 mod usage_clock;
 mod waits;
-mod watch;
+pub mod watch;
 mod watchdog;
 pub mod what_if;
 
@@ -82,22 +82,3 @@ pub use scenario::{
 };
 pub use waits::Waits;
 pub use watch::{SampledCell, Watch};
-
-/// What the other crates of this workspace need. It is unstable: any release may change it.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::both::Both;
-    pub use crate::demand::{LogDemand, PlainDemand};
-    pub use crate::engine::baseline::replay_with_baseline;
-    pub use crate::engine::stretches::{KnownStretch, try_replay};
-    pub use crate::failure::Failure;
-    pub use crate::fewest::{HarmLimits, clearly_fewer};
-    pub use crate::metrics::packing::PackedCell;
-    pub use crate::priorities::{BandShare, draw_priorities};
-    pub use crate::redeploy::redeploy;
-    pub use crate::replayed::Replayed;
-    pub use crate::right_size::{RightSizing, right_size};
-    pub use crate::scenario::Outages;
-    pub use crate::usage::tasks_without_usage;
-    pub use crate::watch::{Demand, Wait};
-}

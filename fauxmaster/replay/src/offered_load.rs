@@ -22,7 +22,6 @@ const ACCOUNTS: [&str; 5] =
 
 /// How tight a cell is.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct OfferedLoad {
     /// Demand over capacity.
     #[serde(rename = "offered_load")]
@@ -66,7 +65,6 @@ impl OfferedLoad {
     }
 
     /// Returns the same warning as a value. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn overload(&self, report: &Report) -> Option<Warning> {
         let shares =
@@ -115,7 +113,6 @@ pub fn measure(work: &mut dyn Stretches, options: &Options) -> Result<OfferedLoa
 }
 
 /// Does the same with an observer. This is unstable.
-#[doc(hidden)]
 pub fn measure_watched(
     work: &mut dyn Stretches,
     options: &Options,

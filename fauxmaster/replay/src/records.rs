@@ -10,7 +10,6 @@ use traces_model::history::ActEnd;
 /// What became of a job or a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum FinalState {
     /// It did its work.
     Finished,
@@ -181,7 +180,6 @@ impl ReturnCause {
 
 /// The life of a job.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct JobRecord {
     /// The trace's id; `ID+1` for a copy.
     pub job_id: String,
@@ -234,14 +232,12 @@ pub struct JobRecord {
     /// Most tasks on one machine over most tasks running at once, if that is at least two.
     pub spread: Option<f64>,
     /// The job's id in the history. This is unstable.
-    #[doc(hidden)]
     #[serde(skip)]
     pub job_key: u64,
 }
 
 /// The life of a task.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct TaskRecord {
     /// As in [`JobRecord`].
     pub job_id: String,
@@ -282,15 +278,12 @@ pub struct TaskRecord {
     /// Seconds of work that evictions threw away.
     pub lost_work: f64,
     /// The job's id in the history. This is unstable.
-    #[doc(hidden)]
     #[serde(skip)]
     pub job_key: u64,
 }
 
 /// One run of a task on one machine. This is unstable; the columns of the table are not.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct AttemptRecord {
     pub job_id: String,
     pub task_index: u32,
@@ -341,9 +334,7 @@ impl AttemptRecord {
 }
 
 /// One rental of a machine. This is unstable; the columns of the table are not.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct RentalRecord {
     pub machine: String,
     #[serde(rename = "type")]

@@ -155,7 +155,6 @@ const fn no_pair() -> Pair {
 
 /// Mean limits of running tasks over capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Allocation {
     /// CPU and memory.
     #[serde(flatten)]

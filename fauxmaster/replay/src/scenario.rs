@@ -16,7 +16,6 @@ use crate::speeds::Speeds;
 
 /// The state from which a replay begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Start {
     /// The initial tasks run on their recorded machines.
     #[default]
@@ -50,7 +49,6 @@ pub struct DecisionTime {
 
 /// What makes a claim on a machine a conflict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Conflicts {
     /// The task no longer fits there.
     #[default]
@@ -61,7 +59,6 @@ pub enum Conflicts {
 
 /// What a transaction with a conflict leaves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Commit {
     /// Its other claims. Gangs are all or nothing anyway.
     #[default]
@@ -74,7 +71,6 @@ pub enum Commit {
 ///
 /// Source: Omega (EuroSys '13) §3.4.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Schedulers {
     /// Number of batch schedulers beside one for services; with 0, that one is monolithic.
     pub batch_count: u16,
@@ -88,7 +84,6 @@ pub struct Schedulers {
 
 /// The batch queue of a replay.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Queueing {
     /// The discipline, which has to exist, and its settings. Under one, a job ends at its requested time.
     pub settings: QueueSettings,
@@ -105,14 +100,12 @@ pub struct Queueing {
 
 /// Migration of running tasks, so that one that fits nowhere can start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Migration {
     /// Running time that a move adds to its task.
     pub cost_us: u64,
     /// Most moves in each hour of the trace's clock; `None`: one for each machine.
     pub budget: Option<u64>,
     /// Whether a moved task also loses its work since its last checkpoint, unless it is a replica of a service.
-    #[doc(hidden)]
     pub restarts: bool,
 }
 
@@ -129,7 +122,6 @@ pub struct Outages {
 
 /// Settings of a replay beside its [`Options`](crate::Options).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Scenario {
     /// The initial state.
     pub start: Start,
@@ -153,11 +145,9 @@ pub struct Scenario {
     /// discipline knows a true run time unasked, and without a discipline only gangs wait in the batch queue.
     pub has_master_rules: bool,
     /// Whether Borg's rule breaks ties between victims by run time, as under version 6 of the live cell's rules.
-    #[doc(hidden)]
     pub has_rules_6: bool,
     /// Where the search of `least-loss+optimizer` reports its results, so that a test can check them.
-    #[doc(hidden)]
-    pub search_log: Option<optimizer_search::internal::SearchLog>,
+    pub search_log: Option<optimizer_search::least_loss::SearchLog>,
     /// Time for which a task keeps its room after a preemption, or at its time limit.
     pub grace_us: u64,
     /// Time from a task's having its room to its start.
@@ -178,36 +168,26 @@ pub struct Scenario {
     /// Whether power rises with the square root of a machine's load, instead of linearly.
     pub has_sqrt_power: bool,
     /// Whether the load of a machine with GPUs is the share of them that running tasks hold.
-    #[doc(hidden)]
     pub has_gpu_power: bool,
     /// Grams of CO₂ for a kilowatt-hour.
     pub carbon: Option<Arc<Series>>,
     /// Whether every event is checked against the invariants. The first violation stops the replay.
-    #[doc(hidden)]
     pub checks_invariants: bool,
     /// Whether the history is a job table, whose tasks are pods even if each has one core.
-    #[doc(hidden)]
     pub is_job_table: bool,
     /// The failures that are added to those of the trace.
-    #[doc(hidden)]
     pub outages: Option<Outages>,
     /// Whether the replay measures how much of a service one machine and one rack hold.
-    #[doc(hidden)]
     pub measures_exposure: bool,
     /// Usage that only the metrics of harm see, for a history that has none.
-    #[doc(hidden)]
     pub usage_for_metrics: Option<Arc<Usage>>,
     /// Whether a task may use more CPU than it requests, as it may if its request was right-sized.
-    #[doc(hidden)]
     pub allows_bursts: bool,
     /// Whether the usage that no table has is modelled even without reclamation.
-    #[doc(hidden)]
     pub models_usage: bool,
     /// Whether the measured usage of a batch task follows its progress, and not the trace's clock.
-    #[doc(hidden)]
     pub usage_follows_progress: bool,
     /// The time at which the averages over time end, if the replay goes on after it. It has no effect within the warm-up.
-    #[doc(hidden)]
     pub averages_end_us: Option<u64>,
 }
 

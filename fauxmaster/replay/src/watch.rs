@@ -25,11 +25,9 @@ pub trait Watch {
     fn happened(&mut self, _event: Happened, _history: &History) {}
 
     /// Is called before the event that ends a run, if there is more to say about it.
-    #[doc(hidden)]
     fn run_ends(&mut self, _task: TaskKey, _end: RunEnd) {}
 
     /// Is called when a rented machine comes up, or goes.
-    #[doc(hidden)]
     fn rental(&mut self, _time_us: u64, _machine: MachineId, _is_up: bool, _history: &History) {}
 
     /// Says whether [`Watch::task_ended`] and [`Watch::job_ended`] are to be called.
@@ -39,13 +37,11 @@ pub trait Watch {
 
     /// Says whether the job of a [pool](History::nodes) is to be told as a task for each of its processors, on their nodes,
     /// by [`Watch::task_ended`] and [`Watch::task_event`].
-    #[doc(hidden)]
     fn wants_processors(&self) -> bool {
         false
     }
 
     /// Is called after [`Watch::happened`] if records are wanted, with the task's index and the name of its machine.
-    #[doc(hidden)]
     fn task_event(&mut self, _event: Happened, _at: (u32, Option<&str>), _history: &History) {}
 
     /// Is called once for each task that arrived: when it ends for good, or with the replay.
@@ -55,17 +51,14 @@ pub trait Watch {
     fn job_ended(&mut self, _record: JobRecord) {}
 
     /// Says whether [`Watch::attempt_ended`] and [`Watch::rental_ended`] are to be called.
-    #[doc(hidden)]
     fn wants_attempts_and_rentals(&self) -> bool {
         false
     }
 
     /// Is called once for each attempt of a task: when it ends, or with the replay.
-    #[doc(hidden)]
     fn attempt_ended(&mut self, _record: AttemptRecord) {}
 
     /// Is called once for each rental of a machine: when it ends, or with the replay.
-    #[doc(hidden)]
     fn rental_ended(&mut self, _record: RentalRecord) {}
 
     /// Is called before each scheduling pass, with its time.
@@ -89,36 +82,29 @@ pub trait Watch {
 
     /// Says whether the observer turns the clock of a policy that serves one replay at a time. Then the baseline of
     /// autoscaling comes after the autoscaled replay, and the observer is told of its passes and events too.
-    #[doc(hidden)]
     fn follows_baseline(&self) -> bool {
         false
     }
 
     /// Is called before that.
-    #[doc(hidden)]
     fn baseline_begins(&mut self) {}
 
     /// Is called with the report of a replay in a study.
-    #[doc(hidden)]
     fn reported(&mut self, _report: &Report) {}
 
     /// Says whether [`Watch::wait_ended`] is to be called.
-    #[doc(hidden)]
     fn wants_waits(&self) -> bool {
         false
     }
 
     /// Is called when a wait ends, or the replay ends during it. The part within the warm-up is left out.
-    #[doc(hidden)]
     fn wait_ended(&mut self, _wait: Wait) {}
 
     /// Is called when time passes after the warm-up, with all that waits meanwhile.
-    #[doc(hidden)]
     fn time_passes(&mut self, _duration_us: u64, _waiting: Demand) {}
 
     /// Returns the next time at which [`Watch::cell_sampled`] is to be called, beside the samples. Such a look does not
     /// change the replay or its report. After each look, the answer has to be a later time or `None`.
-    #[doc(hidden)]
     fn next_look_us(&self) -> Option<u64> {
         None
     }
@@ -167,7 +153,6 @@ pub struct Wait {
 
 /// The cell at a sample.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct SampledCell<'a> {
     /// The sample.
     pub point: &'a Point,

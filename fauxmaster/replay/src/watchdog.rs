@@ -145,8 +145,8 @@ impl Watchdog {
 mod tests {
     use traces_model::history::{Act, ActEnd, Outside, What};
 
+    use crate::engine::stretches::try_replay;
     use crate::fixtures::{Fixture, SECOND_US};
-    use crate::internal::try_replay;
     use crate::{AfterEviction, Whole, replay_scenario};
 
     /// A batch job, and a service that needs the same core, fails after some seconds, and is back after as many.

@@ -57,7 +57,6 @@ pub fn change_load(history: &mut History, factor: Factor, seed: u64) {
 }
 
 /// Does the same, also to a piece of a history. Returns the tasks that it has added. This is unstable.
-#[doc(hidden)]
 pub fn copy_for_load(history: &mut History, factor: Factor, seed: u64) -> Vec<Copied> {
     let draw = Draw::new(seed, 1);
     let (begin_us, window_us) = (history.begin_us, history.end_us - history.begin_us + 1);
@@ -78,7 +77,6 @@ pub fn draw_jobs(history: &mut History, seed: u64) {
 }
 
 /// Does the same, also to a piece of a history. Returns the tasks that it has added. This is unstable.
-#[doc(hidden)]
 pub fn copy_for_resample(history: &mut History, seed: u64) -> Vec<Copied> {
     let draw = Draw::new(seed, 4);
     let begin_us = history.begin_us;

@@ -14,7 +14,6 @@ use crate::run::values::ShareArg;
 /// Where a compaction departs from the paper's method; by default nowhere.
 #[derive(clap::Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[command(about = None, long_about = None)]
-#[non_exhaustive]
 pub struct CompactRules {
     /// Fraction of each resource's demand that may stay pending.
     ///
@@ -62,7 +61,6 @@ pub struct CompactRules {
 
 /// The order in which a trial takes machines.
 #[derive(ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum MachineOrder {
     /// Choose machines at random, which preserves the mix of machine types.
     #[default]
@@ -104,7 +102,6 @@ impl CompactRules {
     }
 
     /// Refuses the rules that a trace or a policy cannot honour. This is unstable.
-    #[doc(hidden)]
     pub fn check_for(self, trace: &Trace, options: &CompactOptions) -> anyhow::Result<()> {
         anyhow::ensure!(
             !self.changes_cell() || trace.cell.kube.is_none(),

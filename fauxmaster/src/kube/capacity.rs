@@ -18,7 +18,6 @@ pub const REPLICAS_MAX: u32 = 1_000_000;
 
 /// The room for a pod.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Capacity {
     /// The policy that placed the replicas.
     pub policy: String,

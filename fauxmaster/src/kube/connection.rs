@@ -20,7 +20,7 @@ impl ConnectionArgs {
         tell: &dyn Fn(&str),
     ) -> anyhow::Result<std::sync::mpsc::Receiver<kube_watch::Update>> {
         use kube_watch::{Cluster, Resource};
-        use traces::internal::RECORDED_KINDS;
+        use traces::kube::RECORDED_KINDS;
 
         let cluster = Cluster::find(self.kubeconfig.as_deref(), self.context.as_deref())?;
         tell(&format!("context {}, server {}", cluster.context, cluster.server));

@@ -78,7 +78,7 @@ fn covers(budget: &DisruptionBudget, pod: &Pod) -> bool {
 pub(super) fn why_node_stays(snapshot: &Snapshot<'_>, row: usize) -> Option<String> {
     let kube = snapshot.cell().kube.as_deref()?;
     let node = &kube.nodes[snapshot.slot(row).machine.index()];
-    if traces::internal::is_control_plane(node) {
+    if traces::kube::is_control_plane(node) {
         return Some("it is part of the control plane".to_owned());
     }
     let tasks = || snapshot.tasks_on(row).iter().copied();

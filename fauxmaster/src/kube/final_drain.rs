@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use cell::internal::{
-    DrainedNode, JobRetries, Recording, ReplicatedService, RollingUpdate, RolloutPace,
-};
+use cell::kube::eviction::{DrainedNode, JobRetries};
+use cell::kube::recording::Recording;
+use cell::kube::service::{ReplicatedService, RollingUpdate, RolloutPace};
 use cell::kube::{DisruptionBudget, LivePod, Objects};
 use cell::{Cell, Host, Job, JobId, MachineId, Task, TaskId, TaskState};
 use optimizer_search::budget::Budget;
@@ -20,7 +20,7 @@ use super::eviction::Consent;
 use super::real;
 use super::safe_drain::SafeDrain;
 use super::scale_down::{SEARCH_STEPS, scale_down_within};
-use crate::internal::policy_files;
+use crate::policy_files;
 use crate::work::Work;
 
 /// The default `backoffLimit` of a Job.

@@ -10,7 +10,7 @@
 //! - `final_drain`: what a safe drain would free at the end of a replay.
 //! - `drain_commands`: the calls of `kubectl` that carry a drain out.
 
-pub(crate) mod aftermath;
+pub mod aftermath;
 pub mod capacity;
 mod case;
 pub mod check;
@@ -18,19 +18,19 @@ pub mod config;
 pub(crate) mod connection;
 pub mod decisions;
 pub(crate) mod drain_commands;
-pub(crate) mod eviction;
-pub(crate) mod final_drain;
-pub(crate) mod headroom;
-pub(crate) mod move_limits;
+pub mod eviction;
+pub mod final_drain;
+pub mod headroom;
+pub mod move_limits;
 pub mod real;
 #[cfg(feature = "kube-client")]
 pub(crate) mod record;
-pub(crate) mod rollouts;
-pub(crate) mod safe_drain;
+pub mod rollouts;
+pub mod safe_drain;
 pub mod scale_down;
 mod scaling;
-pub(crate) mod serve;
-pub(crate) mod trial;
+pub mod serve;
+pub mod trial;
 pub(crate) mod weak_spots;
 
 use cell::kube::PreemptionPolicy;
@@ -52,7 +52,6 @@ pub fn pod_name(cell: &Cell, task: TaskId) -> Option<String> {
 }
 
 /// Returns the name of a task's pod, or else of the task. This is unstable.
-#[doc(hidden)]
 #[must_use]
 pub fn shown_name(cell: &Cell, task: TaskId) -> String {
     pod_name(cell, task).unwrap_or_else(|| cell.task_name(task))

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::JobRetries;
 use cell::kube::Objects;
+use cell::kube::eviction::JobRetries;
 use cell::{Cell, JobId};
 use traces::{Doctor, FindingKind};
 

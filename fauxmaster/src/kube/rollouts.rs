@@ -4,13 +4,13 @@
 //! within `maxUnavailable`. It hangs if a new pod finds no node while no old pod may stop. Each Deployment rolls out alone, and
 //! no pod preempts another. The node of each new pod and the order of the old pods are drawn at random.
 
-use cell::internal::RolloutPace;
 use cell::kube::LivePod;
+use cell::kube::service::RolloutPace;
 use cell::{Cell, Task, TaskId};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use scheduler::internal::{Coupling, PodFilters};
+use scheduler::state::rule_summary::{Coupling, PodFilters};
 use scheduler::{Draft, Placement, Snapshot};
 
 use super::trial::TRIAL_COUNT_MAX;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::TaskId;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use scheduler::internal::{Coupling, PodFilters};
+use scheduler::state::rule_summary::{Coupling, PodFilters};
 use scheduler::{Session, Snapshot};
 use serde::Serialize;
 use terminal::{counted, grouped};
@@ -20,7 +20,7 @@ use super::headroom::{Headroom, TRIALS_PER_SESSION};
 use super::trial::{ClusterSchedulerArgs, lift, place_all, replace, trial_count};
 use super::weak_spots::WeakSpots;
 use super::{drain_commands, shown_name};
-use crate::internal::interrupt::is_interrupted;
+use crate::interrupt::is_interrupted;
 use crate::workload::{Purpose, generator};
 
 /// A failure in a random order shows that the drain is close to the limit, where each further failure takes many trials to

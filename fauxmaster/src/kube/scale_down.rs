@@ -20,7 +20,7 @@ use super::eviction::{Consent, Evictions, goes_with_node, movers, why_node_stays
 use super::move_limits::{for_draining, pace_budgets};
 use super::trial::lift;
 use super::weak_spots::WeakSpots;
-use crate::internal::interrupt;
+use crate::interrupt;
 use crate::{PackOptions, workload};
 
 /// Steps of the search, as in `fauxmaster removable` by default.
@@ -28,7 +28,6 @@ pub(super) const SEARCH_STEPS: u64 = 20;
 
 /// The nodes that can go together, and those that cannot.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct ScaleDown {
     /// The policy that placed the evicted pods.
     pub policy: String,
@@ -49,7 +48,6 @@ pub struct ScaleDown {
 
 /// The eviction of a pod, and the place of its replacement.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Move {
     /// `NAMESPACE/NAME`.
     pub pod: String,
@@ -367,4 +365,17 @@ impl<'a> Drains<'a> {
         }
         moves
     }
+}
+
+/// Returns the pods and nodes of a cluster that a drain leaves alone, as `removable` has them.
+#[must_use]
+pub fn drain_scope(start: &Snapshot<'_>, options: &PassOptions<'_>, consent: &Consent) -> Scope {
+    start
+        .cell()
+        .kube
+        .as_ref()
+        .map(|_| {
+            Drains::new(start.clone(), options, Evictions::none(start.cell(), consent)).scope()
+        })
+        .unwrap_or_default()
 }

@@ -138,7 +138,7 @@ fn zones_of_workers<'c>(state: &Snapshot<'c>) -> BTreeSet<&'c String> {
     let kube = state.cell().kube.as_deref().expect("it is a cluster");
     let is_worker = |row: usize| {
         let node = &kube.nodes[state.slot(row).machine.index()];
-        !state.is_closed(row) && !node.unschedulable && !traces::internal::is_control_plane(node)
+        !state.is_closed(row) && !node.unschedulable && !traces::kube::is_control_plane(node)
     };
     let mut zones = BTreeSet::new();
     for row in 0..state.machine_count() {

@@ -19,7 +19,6 @@ use flate2::bufread::MultiGzDecoder;
 use traces::{Doctor, Trace, Workload};
 
 pub use borgmaster_core::ask::why;
-#[doc(hidden)]
 pub use cell::live::view::Why as WhyReport;
 pub use fits::{FitsReport, find_job, fits};
 pub use fork::{ForkError, ForkOptions, ForkReport, Sample, SideReport, Waits, fork};

@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 
 use cell::borglet::ExitCause;
-use cell::internal::{Closure, ClosureChange, ClosureReason};
+use cell::live::closure::{Closure, ClosureChange, ClosureReason};
 use cell::live::{ExtendedOp, Op};
 use cell::{JobKind, MachineId};
 use scheduler::Policy;

@@ -8,10 +8,10 @@
 //! - `settings`: the settings of a run with all defaults, and with what its policy brings.
 //! - `values`: the numbers of a report.
 
-pub(crate) mod names;
-pub(crate) mod observe;
-pub(crate) mod settings;
-pub(crate) mod values;
+pub mod names;
+pub mod observe;
+pub mod settings;
+pub mod values;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -22,8 +22,8 @@ use anyhow::{Context, ensure};
 use cell::{Cell, JobKind};
 use clap::{ArgMatches, Args, FromArgMatches};
 use rand::RngExt;
-use replay::internal::Replayed;
 use replay::offered_load::machine_count;
+use replay::replayed::Replayed;
 use replay::{Options, Watch};
 use scheduler::Policy;
 use traces::Trace;
@@ -44,7 +44,6 @@ use crate::{Compaction, Start, kube, notes, pack, slots};
 
 /// A command of `fauxmaster` whose result is numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Command {
     /// `fauxmaster replay`.
     Replay,
@@ -116,7 +115,6 @@ impl Input {
     }
 
     /// Returns a hash of the usage that only metrics see, which is empty without such usage. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn usage_sha256(&self) -> &str {
         match &self.0 {
@@ -126,7 +124,6 @@ impl Input {
     }
 
     /// Checks that the memory holds so many runs at a time. This is unstable.
-    #[doc(hidden)]
     pub fn check_memory(&self, run_count: usize) -> anyhow::Result<()> {
         match &self.0 {
             Read::History(work) => Ok(work.check_memory(run_count)?),
@@ -145,7 +142,7 @@ impl Input {
     pub fn notes(&self) -> Vec<String> {
         match &self.0 {
             Read::History(work) => notes::spelled_lines(
-                &traces::internal::own_findings(&work.recording),
+                &traces::remarks::own_findings(&work.recording),
                 warnings::Spelling::CommandLine,
             ),
             Read::Moment(trace) => notes::notes(trace, &[], Start::Empty),
@@ -173,7 +170,7 @@ impl Setup {
     }
 
     /// Returns the description of a replay.
-    pub(crate) fn replay(&self) -> Option<&Run> {
+    pub fn replay(&self) -> Option<&Run> {
         match &self.shape {
             Shape::Replay(run) => Some(run),
             Shape::Pack(_) | Shape::Compact(..) => None,
@@ -181,7 +178,6 @@ impl Setup {
     }
 
     /// Returns a text that is the same for setups that read the same carbon and spot tables in the same way. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn series_key(&self) -> String {
         let tables = self.replay().map(|run| [&run.carbon, &run.spot_series]);
@@ -189,7 +185,6 @@ impl Setup {
     }
 
     /// Says how the carbon and spot tables are read. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn series_notes(&self, input: &Input) -> Vec<String> {
         match (self.replay(), &input.0) {
@@ -270,9 +265,8 @@ impl Setup {
     }
 
     /// Does the same, but may leave a long trace [on disk](Run::read_streamed). This is unstable.
-    #[doc(hidden)]
     pub fn read_streamed(&self) -> anyhow::Result<Input> {
-        self.read_with(|run| run.read_streamed(traces::internal::Sizes::USUAL))
+        self.read_with(|run| run.read_streamed(traces::stream::Sizes::USUAL))
     }
 
     fn read_with(&self, read: impl Fn(&Run) -> anyhow::Result<Work>) -> anyhow::Result<Input> {

@@ -7,7 +7,6 @@ use super::Command;
 
 /// What a name stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Quantity {
     /// Its name for people, without the unit.
     pub label: String,
@@ -25,7 +24,6 @@ pub struct Quantity {
 
 /// The form of a quantity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Form {
     /// One number.
     Number,

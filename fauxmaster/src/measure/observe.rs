@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 use cell::TaskId;
 use replay::Watch;
-use replay::internal::Both;
+use replay::both::Both;
 use scheduler::{Plan, Policy, Snapshot, pass};
 
 use super::{
@@ -41,7 +41,6 @@ pub struct Stage<'a> {
 
 impl Setup {
     /// Returns the number of trials of a compaction, and 1 for other commands. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn trial_count(&self) -> u64 {
         match &self.shape {
@@ -51,7 +50,6 @@ impl Setup {
     }
 
     /// Repeats a run for an observer. `custom` and `watch` are as in [`Setup::run`]. This is unstable.
-    #[doc(hidden)]
     pub fn observe(
         &self,
         input: &Input,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use anyhow::Context;
 use cell::GPU_DEVICE;
 use clap::ValueEnum;
-use scheduler::internal::Preemption;
+use scheduler::stage::Preemption;
 use scheduler::{Policy, QueueOrder};
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use cell::JobKind;
 use replay::BandReport;
-use replay::internal::Replayed;
+use replay::replayed::Replayed;
 use serde::{Deserialize, Serialize};
 use warnings::Warning;
 
@@ -15,7 +15,6 @@ const POINTS_MAX: usize = 100;
 
 /// The result of a run. Apart from a time, it depends on options, trace and seed alone.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Measured {
     /// The metrics that apply.
     pub numbers: Vec<Number>,
@@ -24,17 +23,14 @@ pub struct Measured {
     /// Reasons to read them with care.
     pub warnings: Vec<String>,
     /// The same warnings as values. This is unstable.
-    #[doc(hidden)]
     pub warning_codes: Vec<Warning>,
     /// The record of a real kube-scheduler, for [`Setup::follow`](super::Setup::follow).
     pub decisions: Option<String>,
     /// After a search by shares of the demand: the CPU time of the run on the fewest machines, for each placement.
     pub decision_s: Option<f64>,
     /// The time and the work of a replay in which idle machines cost money or energy. This is unstable.
-    #[doc(hidden)]
     pub coverage: Option<Coverage>,
     /// What the metrics of a replay cover. This is unstable.
-    #[doc(hidden)]
     pub extent: Option<Extent>,
 }
 
@@ -57,7 +53,6 @@ pub struct Extent {
 
 impl Measured {
     /// Adds the warnings that the result does not have yet. This is unstable.
-    #[doc(hidden)]
     pub fn warn(&mut self, warnings: impl IntoIterator<Item = Warning>) {
         for warning in warnings {
             if !self.warning_codes.contains(&warning) {
@@ -71,7 +66,6 @@ impl Measured {
 
 /// The value of a metric.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Number {
     /// Its name.
     pub name: String,
@@ -83,7 +77,6 @@ pub struct Number {
 
 /// A step function, by ascending x; or the points of a [schedule](super::Form::Schedule).
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Curve {
     /// Its name.
     pub name: String,
@@ -93,7 +86,6 @@ pub struct Curve {
 
 impl Measured {
     /// Adds a number. This is unstable.
-    #[doc(hidden)]
     pub fn add(&mut self, name: impl Into<String>, value: f64) {
         self.numbers.push(Number { name: name.into(), value, is_lower_bound: false });
     }

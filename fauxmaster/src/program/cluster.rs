@@ -12,7 +12,7 @@ use traces::{ReadOptions, Trace};
 
 use super::NAME;
 use crate::cli::{json, say};
-use crate::internal::interrupt;
+use crate::interrupt;
 use crate::kube::aftermath::{Aftermath, Testbed};
 use crate::kube::capacity::capacity;
 use crate::kube::config::policy_by_name;

@@ -12,9 +12,11 @@ use replay::describe::{
 use scheduler::Policy;
 use serde::Serialize;
 use terminal::{grouped, table};
+use traces::ExtendedDoctor;
 use traces::ReadOptions;
 use traces::history::HistoryOptions;
-use traces::internal::{ExtendedDoctor, Followed, TraceName, follow_until};
+use traces::name::TraceName;
+use traces::streamed::{Followed, follow_until};
 
 use super::NAME;
 use crate::cli::{complain, json, say};

@@ -58,7 +58,7 @@ pub(super) fn run(command: &Command) -> anyhow::Result<ExitCode> {
             let options = Options {
                 out: &args.out,
                 length: args.length.map(|time| time.0),
-                redaction: traces::internal::Redaction { salt: args.hash_names.then(rand::random) },
+                redaction: traces::kube::Redaction { salt: args.hash_names.then(rand::random) },
                 is_stopped: &IS_STOPPED,
                 tell: &tell,
             };

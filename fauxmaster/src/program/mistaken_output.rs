@@ -55,7 +55,7 @@ pub(super) fn refuse_trace(option: &str, path: &Path) -> anyhow::Result<()> {
 
     let start = start_of(path);
     let is_earlier_output = OUTPUT_HEADERS.iter().any(|header| start.starts_with(header));
-    if !is_earlier_output && (is_table(&start) || traces::internal::looks_like_trace(path)) {
+    if !is_earlier_output && (is_table(&start) || traces::recognise::looks_like_trace(path)) {
         let path = path.display();
         bail!(
             "--{option} names an output, and would replace the table `{path}`; to replay that table, use \

@@ -4,7 +4,7 @@
 mod brief;
 mod cluster;
 mod describe;
-pub(crate) mod help;
+pub mod help;
 mod live_cluster;
 mod load;
 mod mistaken_output;
@@ -187,8 +187,8 @@ const NAME: &str = "fauxmaster";
 /// ([`scheduler::own::add_policy`]) are known by their names.
 pub fn main() -> ExitCode {
     let _protection = user_files::Protection::begin();
-    traces::internal::use_cache();
-    crate::internal::progress::show_as(NAME);
+    traces::cache::use_cache();
+    crate::progress::show_as(NAME);
     terminal::run_with(NAME, &help::LAYOUT, |cli: Cli| run(cli.command))
 }
 

@@ -6,10 +6,13 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use serde::{Deserialize, Serialize};
+use traces::events::RunEnd;
 use traces::events::{Happened, TableWriter, TaskKey};
 use traces::export::ReplayExport;
+use traces::export::replay::SavedExport;
+use traces::export::tables_2011::SavedTables;
+use traces::google_2019::settings::ExportSettings;
 use traces::history::History;
-use traces::internal::{ExportSettings, RunEnd, SavedExport, SavedTables};
 
 use super::mistaken_output::refuse_trace;
 use crate::records::{CsvFile, defuse};

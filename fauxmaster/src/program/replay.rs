@@ -10,19 +10,20 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use replay::internal::Replayed;
 use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
+use replay::replayed::Replayed;
 use replay::{NeverRan, Options, Paused, Point, Report, Watch};
 use serde::Serialize;
 use signal_hook::consts::SIGINT;
 use signal_hook::flag;
 use terminal::grouped;
 use traces::ReadOptions;
+use traces::events::RunEnd;
 use traces::events::{Happened, TaskKey};
 use traces::history::History;
-use traces::internal::{RunEnd, Sizes};
 use traces::recorded::Recorded;
 use traces::sample::Sample;
+use traces::stream::Sizes;
 use warnings::Warning;
 
 use super::NAME;
@@ -33,11 +34,11 @@ use crate::checkpoint::Checkpoint;
 use crate::cli::{complain, json, say};
 use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed};
 use crate::focus::Focus;
-use crate::internal::policy_files;
-use crate::internal::progress::Display;
 use crate::kube::real::RealScheduler;
 use crate::metrics::CsvRow;
 use crate::notes::NoteCode;
+use crate::policy_files;
+use crate::progress::Display;
 use crate::records::CsvFile;
 use crate::replay::{of_point, of_replay_in};
 use crate::run::{Feature, Run, RunConfig};
@@ -243,7 +244,7 @@ fn opening_notes(args: &Arguments, run: &Run, work: &Work) -> Vec<String> {
     let mut lines = Vec::new();
     if !args.quiet {
         lines =
-            args.detail.detail(args.json).notes(&traces::internal::own_findings(&work.recording));
+            args.detail.detail(args.json).notes(&traces::remarks::own_findings(&work.recording));
     }
     if let Some(task_count) = work.usage_task_count() {
         let table = if run.trace_name().traits().is_google_2011 {
@@ -264,7 +265,7 @@ fn in_full(
     history: &History,
 ) -> anyhow::Result<String> {
     let report = &replayed.report;
-    let doctor = traces::internal::own_findings(history);
+    let doctor = traces::remarks::own_findings(history);
     let noted = Noted {
         report,
         warning_codes: &replayed.warnings,
@@ -429,7 +430,7 @@ fn hourly_samples(run: &Run) -> anyhow::Result<Vec<Sample>> {
     let until_us = run.until_us();
     let mut recorded = Recorded::default();
     let apply = &mut |event: &_| recorded.apply(event);
-    if traces::internal::follow_until(&run.trace, options, until_us, apply)?.is_cut {
+    if traces::streamed::follow_until(&run.trace, options, until_us, apply)?.is_cut {
         recorded.wait_until(until_us);
     }
     Ok(recorded.finish())

@@ -1,13 +1,12 @@
 //! The values of options that are one of a few words.
 
 use clap::ValueEnum;
-use scheduler::internal::Preemption;
+use scheduler::stage::Preemption;
 use serde::{Deserialize, Serialize};
 
 /// The time at which the averages over time end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum AveragesEnd {
     /// Average until the end of the replay.
     End,
@@ -18,7 +17,6 @@ pub enum AveragesEnd {
 /// The clock on which a batch job reads its measured usage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum UsageClock {
     /// A job uses what the table has for the present time.
     Trace,
@@ -29,7 +27,6 @@ pub enum UsageClock {
 /// The state from which a replay begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum InitialState {
     /// The initial tasks run on their recorded machines.
     Recorded,
@@ -39,7 +36,6 @@ pub enum InitialState {
 
 /// Settings that were fitted to a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum Preset {
     /// Fitted so that borg-hybrid approximates the totals of hours 7 to 14 of Google's 2011 trace.
     #[value(name = "google-2011")]
@@ -59,7 +55,6 @@ pub enum AfterEvictionName {
 /// The rule that chooses the victims of a preemption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum PreemptionName {
     /// The policy's own rule.
     Policy,
@@ -133,7 +128,6 @@ impl ReclaimName {
 /// A gang's wish for one rack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum RackName {
     /// A gang waits until it fits in one rack.
     Required,
@@ -144,7 +138,6 @@ pub enum RackName {
 /// How conflicts are detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ConflictsName {
     /// A placement conflicts only if the task no longer fits on the machine.
     Fine,
@@ -155,7 +148,6 @@ pub enum ConflictsName {
 /// How transactions are committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum CommitName {
     /// Commit the placements that have no conflict.
     Incremental,
@@ -166,7 +158,6 @@ pub enum CommitName {
 /// The rules by which tasks queue, stop and start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum RulesName {
     /// A preempted task goes to the back of its queue, and tasks start and stop instantly.
     Replay,

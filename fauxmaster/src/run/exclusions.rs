@@ -4,7 +4,7 @@
 
 use anyhow::bail;
 use replay::Options;
-use scheduler::internal::{DECIDES_ALONE, NO_RECLAMATION};
+use scheduler::hooks::{DECIDES_ALONE, NO_RECLAMATION};
 use scheduler::{Ordering, Policy};
 
 use self::Feature as F;

@@ -4,7 +4,8 @@ use anyhow::{Context, ensure};
 use replay::{Options, Scenario};
 use scheduler::Policy;
 use serde_json::{Map, Value};
-use traces::internal::{ExportSettings, TraceName};
+use traces::google_2019::settings::ExportSettings;
+use traces::name::TraceName;
 
 use super::config::UNSTATED;
 use super::{Run, RunConfig};

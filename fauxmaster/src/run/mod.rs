@@ -16,7 +16,7 @@
 //!   `renting`: those about machines that cost. `usage`: those about usage. `services`: spreading, deployments and failures.
 
 mod check;
-pub(crate) mod choices;
+pub mod choices;
 mod config;
 mod exclusions;
 mod exported;
@@ -28,7 +28,7 @@ mod services;
 mod settings;
 mod speeds;
 mod usage;
-pub(crate) mod values;
+pub mod values;
 mod workload;
 
 use std::ops::Deref;
@@ -38,7 +38,7 @@ use anyhow::Context;
 use replay::Scenario;
 use scheduler::{Accounting, UsageRatio};
 use serde_json::Value;
-use traces::internal::TraceName;
+use traces::name::TraceName;
 
 pub use self::check::{WarmUpTooLong, check_recorded};
 use self::choices::CommitName;

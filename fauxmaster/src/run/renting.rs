@@ -8,7 +8,10 @@ use replay::Options;
 use scheduler::ClusterAutoscaler;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use traces::internal::{SeriesOptions, input_path, read_carbon, read_spot_supply};
+use traces::input::input_path;
+use traces::series::SeriesOptions;
+use traces::series::carbon::read_carbon;
+use traces::series::spot::read_spot_supply;
 use warnings::Warning;
 
 use super::Run;
@@ -20,7 +23,6 @@ use crate::work::Work;
 /// A cluster autoscaler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum AutoscalerName {
     /// For each task that fits nowhere, rent a dedicated machine of the cheapest type that is large enough.
     PerTask,
@@ -35,7 +37,6 @@ pub enum AutoscalerName {
 /// A model of power.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum PowerModelName {
     /// Power rises linearly with CPU load.
     Linear,
@@ -130,7 +131,6 @@ impl Run {
     }
 
     /// Says how the series will be read, before any replay is prepared. Errors are left to the replays. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn series_notes(&self, work: &Work) -> Vec<String> {
         let (history, reading) = (&work.recording, self.series_options());
@@ -144,7 +144,7 @@ impl Run {
         of_carbon
             .into_iter()
             .chain(of_spot)
-            .flat_map(traces::internal::Remarks::into_notes)
+            .flat_map(traces::remarks::Remarks::into_notes)
             .collect()
     }
 
@@ -179,7 +179,7 @@ impl Run {
             self.spot_rate.is_none() && self.spot_series.is_none()
                 || renter.is_some()
                     && (work.has_terms(|it| it.is_spot)
-                        || traces::internal::has_spot_nodes(&work.recording)),
+                        || traces::kube::has_spot_nodes(&work.recording)),
             "--spot-rate and --spot-series need --autoscaler, and a type with spot=true"
         );
         ensure!(
@@ -204,7 +204,7 @@ impl Run {
             policies.iter().all(rents),
             "the hook `provision` replaces the recorded nodes, so all policies need it"
         );
-        traces::internal::rent_from_pools(&mut work.recording).map_err(anyhow::Error::msg)
+        traces::kube::rent_from_pools(&mut work.recording).map_err(anyhow::Error::msg)
     }
 
     /// Completes the scenario, with the series on the trace's clock.

@@ -8,7 +8,7 @@ use replay::steady::Steady;
 use replay::synthetic::Spec;
 use replay::{DecisionTime, Options, Scenario};
 use scheduler::UsageRatio;
-use traces::internal::TraceName;
+use traces::name::TraceName;
 
 use super::choices::{AveragesEnd, CommitName, PreemptionName, Preset, UsageClock};
 use super::config::POLICY;

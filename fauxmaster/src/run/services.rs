@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use cell::JobId;
 use replay::Options;
-use replay::internal::{Outages, redeploy};
+use replay::redeploy::redeploy;
+use replay::scenario::Outages;
 use traces::history::History;
 use warnings::Warning;
 

@@ -16,8 +16,8 @@ use super::choices::{
 use super::values::TimeArg;
 use crate::QueueChoice;
 use crate::args::{QueueName, choose_policy};
-use crate::internal::policy_files;
 use crate::kube::real::RealScheduler;
+use crate::policy_files;
 
 fn micros(time: Option<TimeArg>) -> u64 {
     time.map_or(0, TimeArg::micros)

@@ -7,7 +7,8 @@ use replay::Options;
 use replay::speeds::Speeds;
 use scheduler::queue::DISCIPLINES;
 use sha2::{Digest, Sha256};
-use traces::internal::{Remarks, original_job};
+use traces::events::original_job;
+use traces::remarks::Remarks;
 use warnings::Warning;
 
 use super::Run;

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
-use replay::internal::{HarmLimits, right_size, tasks_without_usage};
+use replay::fewest::HarmLimits;
+use replay::right_size::right_size;
 use replay::steady::Steady;
+use replay::usage::tasks_without_usage;
 use traces::ReadOptions;
 use traces::history::HistoryOptions;
-use traces::internal::{Sizes, size_with_usage};
+use traces::stream::Sizes;
+use traces::usage::size_with_usage;
 use warnings::Warning;
 
 use super::Run;

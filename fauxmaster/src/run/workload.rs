@@ -1,10 +1,14 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
 use anyhow::Context;
-use replay::internal::{Replayed, draw_priorities};
+use replay::priorities::draw_priorities;
+use replay::replayed::Replayed;
 use replay::{Options, Watch, what_if};
 use traces::history::{HistoryOptions, What};
-use traces::internal::{Holding, MachineForm, Sizes, TableOptions, take_doubts};
+use traces::input::TableOptions;
+use traces::reading::MachineForm;
+use traces::remarks::take_doubts;
+use traces::stream::{Holding, Sizes};
 use traces::{ReadOptions, TraceError};
 use warnings::Warning;
 
@@ -14,9 +18,9 @@ use super::resolve::WARM_UP;
 use super::resolve::names_google;
 use super::values::{FactorArg, TimeArg};
 use crate::args::AccountingName;
-use crate::internal::policy_files;
-use crate::internal::progress::Display;
 use crate::kube::real;
+use crate::policy_files;
+use crate::progress::Display;
 use crate::work::Work;
 
 impl Run {
@@ -36,7 +40,6 @@ impl Run {
     /// Does the same, but leaves a long trace on disk unless an option needs it whole. This is unstable.
     ///
     /// The tasks then have other numbers in each stretch of a replay.
-    #[doc(hidden)]
     pub fn read_streamed(&self, sizes: Sizes) -> anyhow::Result<Work> {
         self.read_as(MachineForm::Complete, Holding::Streamed(sizes))
     }

@@ -2,9 +2,10 @@
 
 use anyhow::Context;
 use cell::Cell;
+use replay::fewest::{HarmLimits, clearly_fewer};
 use replay::fewest::{Probe, probe, search_thoroughly};
-use replay::internal::{HarmLimits, Replayed, clearly_fewer};
 use replay::offered_load::resize_cell;
+use replay::replayed::Replayed;
 use replay::synthetic::Synthetic;
 use replay::{Options, Report};
 use warnings::Warning;

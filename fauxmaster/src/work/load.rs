@@ -1,11 +1,11 @@
 //! Measures and sets the offered load of a workload.
 
 use anyhow::{Context, ensure};
-use replay::internal::{LogDemand, PlainDemand};
+use replay::demand::{LogDemand, PlainDemand};
 use replay::offered_load::{self, OfferedLoad};
 use replay::{Options, Start, Unbalanced, Watch};
 use traces::TraceError;
-use traces::internal::progress::{Step, Total};
+use traces::progress::{Step, Total};
 
 use super::Work;
 
@@ -42,7 +42,6 @@ impl Watch for Passing {
 impl Work {
     /// Lets an offered load give this work the machines that it gave `prepared` with this seed, whichever jobs are drawn.
     /// This is unstable.
-    #[doc(hidden)]
     pub fn keep_machines_of(&mut self, prepared: &Self, seed: u64) {
         self.fixed_cell = Some(FixedCell {
             machine_count: offered_load::machine_count(&prepared.recording),
@@ -51,7 +50,6 @@ impl Work {
     }
 
     /// Leaves the offered load out of reports, which saves a replay for each. This is unstable.
-    #[doc(hidden)]
     pub fn skip_measuring_load(&mut self) {
         self.measures_load = false;
     }

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 
 use cell::TaskId;
-use replay::internal::KnownStretch;
+use replay::engine::stretches::KnownStretch;
 use replay::{Options, Paused, Stretch, Stretches};
-use scheduler::internal::{HISTORY_HOURS, HOUR_S};
+use scheduler::state::services::{HISTORY_HOURS, HOUR_S};
 use traces::TraceError;
 use traces::history::History;
-use traces::internal::progress::{Step, Total};
-use traces::internal::{
-    Held, LargeRequest, Need, Piece, REPLAY_BYTES_A_TASK, Recording, Sizes, Stream, Stretcher,
-    TableOptions, read_usage,
-};
+use traces::history::{LargeRequest, Piece};
+use traces::input::TableOptions;
+use traces::memory::{Held, Need, REPLAY_BYTES_A_TASK};
+use traces::progress::{Step, Total};
+use traces::stream::{Recording, Sizes, Stream, Stretcher};
+use traces::usage::table::read_usage;
 
 use super::{PAUSE_EVERY_US, Work};
 
@@ -26,7 +27,6 @@ const READABLE: &str = "this process has written the temporary files";
 
 impl Work {
     /// Whether the jobs are on disk. `recording` then has only a specimen of each kind of job. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_streamed(&self) -> bool {
         self.stream.is_some()
@@ -44,7 +44,6 @@ impl Work {
     }
 
     /// Checks that the memory holds so many replays at a time. This is unstable.
-    #[doc(hidden)]
     pub fn check_memory(&self, replay_count: usize) -> Result<(), TraceError> {
         let need = match &self.stream {
             Some(stream) => Need::of_new(stream.most_alive_count(), Held::Alive),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cell::TaskId;
 use clap::{Args, FromArgMatches};
-use fauxmaster::internal::{Feature, RunConfig, exclusion_table};
+use fauxmaster::run::{Feature, RunConfig, exclusion_table};
 use replay::records::TaskRecord;
 use replay::{Report, Watch};
 use scheduler::Policy;

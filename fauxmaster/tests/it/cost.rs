@@ -400,12 +400,12 @@ fn a_bare_history_can_be_completed() {
         let source =
             format!("{} --catalogue {}", site.trace, site.folder.path().join(catalogue).display());
         let complete = traces::history(&source, Default::default(), Default::default()).unwrap();
-        let mut bare = traces::internal::TraceName::new(&source)
+        let mut bare = traces::name::TraceName::new(&source)
             .recording(
                 Default::default(),
                 Default::default(),
-                traces::internal::MachineForm::Bare,
-                traces::internal::Holding::Whole(None),
+                traces::reading::MachineForm::Bare,
+                traces::stream::Holding::Whole(None),
             )
             .unwrap()
             .history;

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::Write;
 
 use clap::FromArgMatches;
-use fauxmaster::internal::{Run, RunConfig};
 use fauxmaster::measure::{Command, Setup};
+use fauxmaster::run::{Run, RunConfig};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use replay::{Paused, Watch};

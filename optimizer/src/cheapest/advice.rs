@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 use cell::kube::ZONE;
-pub use fauxmaster::internal::Headroom;
-use fauxmaster::internal::Testbed;
+use fauxmaster::kube::aftermath::Testbed;
+pub use fauxmaster::kube::headroom::Headroom;
 use fauxmaster::kube::shown_name;
 use scheduler::{Accounting, Draft, Policy, Snapshot};
 use serde::Serialize;
@@ -89,7 +89,6 @@ impl Cluster {
 
 impl Market {
     /// Adds the advice for a cluster to a report of [`Market::cheapest`], and returns whether there is a mix to advise.
-    #[doc(hidden)]
     pub fn advise(&self, report: &mut CheapestReport, options: &AdviceOptions) -> bool {
         let Some(cluster) = &self.cluster else { return true };
         let optimum = report.counts.clone();
@@ -184,7 +183,6 @@ impl Market {
     }
 
     /// Whether every offer has a zone, and not all have the same.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_several_zones(&self) -> bool {
         let zones = BTreeSet::from_iter(

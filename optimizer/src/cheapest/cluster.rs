@@ -1,9 +1,10 @@
 //! A Kubernetes cluster with the nodes that a catalogue offers to it.
 
 use cell::Cell;
-use fauxmaster::internal::{add_next_revisions, limit_moves};
+use fauxmaster::kube::move_limits::limit_moves;
+use fauxmaster::kube::rollouts::add_next_revisions;
 use traces::catalogue::Catalogue;
-use traces::internal::Offering;
+use traces::kube::Offering;
 
 use super::trials::Counts;
 

@@ -7,7 +7,6 @@
 //! kube-scheduler rarely finds such a packing. For a cluster, `unsteered` therefore looks for the cheapest mix that passes the
 //! `trials` under the cluster's own scheduler, and `advice` adds that mix to the report.
 
-#[doc(hidden)]
 pub mod advice;
 mod cluster;
 mod fit;
@@ -28,7 +27,7 @@ use scheduler::{PassOptions, Slot, Snapshot, pass};
 use serde::Serialize;
 use traces::Trace;
 use traces::catalogue::Catalogue;
-use traces::internal::OfferedNode;
+use traces::kube::OfferedNode;
 
 use self::advice::Advice;
 use self::cluster::Cluster;
@@ -49,7 +48,6 @@ const TOLERANCE: f64 = 1e-6;
 
 /// The cheapest cell that was found. Costs are for an hour; without prices each machine costs 1.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct CheapestReport {
     /// The types that it has, in the order of the catalogue.
     pub mix: Vec<TypeReport>,
@@ -82,7 +80,6 @@ pub struct CheapestReport {
 
 /// The machines of one type, and in a Kubernetes cluster of one pool and zone.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct TypeReport {
     /// Their name.
     pub name: String,

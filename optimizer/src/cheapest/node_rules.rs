@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::kube::{HOSTNAME, UnsatisfiableAction};
 use cell::{Cell, Constraint, JobId, Predicate, Strength, TaskId};
-use scheduler::internal::PodFilters;
+use scheduler::state::rule_summary::PodFilters;
 use scheduler::{Accounting, Slot, Snapshot};
 
 /// For each offer, whether it is in the set.

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 use cell::kube::{HOSTNAME, Pod, UnsatisfiableAction, ZONE};
-use fauxmaster::internal::{Consent, kept_nodes};
+use fauxmaster::kube::eviction::{Consent, kept_nodes};
 use scheduler::{Accounting, Slot, Snapshot};
 use terminal::counted;
-use traces::internal::OfferedNode;
+use traces::kube::OfferedNode;
 
 use super::Market;
 use super::cluster::Cluster;

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::kube::{HOSTNAME, UnsatisfiableAction};
 use cell::{Cell, JobId, MachineId, Task, TaskId};
 use fauxmaster::PackOptions;
-use fauxmaster::internal::{
-    Hang, LOSS_COUNT_MAX, Loss, Rollouts, TRIALS_PER_SESSION, lift, place_all, trial_count, zone_of,
-};
+use fauxmaster::kube::headroom::{LOSS_COUNT_MAX, Loss, TRIALS_PER_SESSION, zone_of};
+use fauxmaster::kube::rollouts::{Hang, Rollouts};
+use fauxmaster::kube::trial::{lift, place_all, trial_count};
 use fauxmaster::workload::{Purpose, generator};
 use rand::seq::SliceRandom;
-use scheduler::internal::{Coupling, PodFilters};
+use scheduler::state::rule_summary::{Coupling, PodFilters};
 use scheduler::{Accounting, Draft, PassOptions, Placement, Session, Slot, Snapshot};
 
 use super::Market;

@@ -6,14 +6,16 @@ use std::slice::from_ref;
 use anyhow::ensure;
 use cell::Cell;
 use fauxmaster::CompactOptions;
-use fauxmaster::internal::{ClusterSchedulerArgs, NEEDS_ZONES, count_csi_nodes_as_read};
+use fauxmaster::kube::headroom::NEEDS_ZONES;
+use fauxmaster::kube::move_limits::count_csi_nodes_as_read;
+use fauxmaster::kube::trial::ClusterSchedulerArgs;
 use optimizer::budget::Budget;
 use optimizer::cheapest::Market;
 use optimizer::cheapest::advice::{AdviceOptions, Headroom};
 use optimizer::table;
 use terminal::note;
 use traces::catalogue::Catalogue;
-use traces::internal::TraceName;
+use traces::name::TraceName;
 
 use crate::{NAME, SearchArgs, answer, watched};
 

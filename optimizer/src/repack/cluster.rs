@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 
 use cell::Cell;
-use fauxmaster::internal::{Aftermath, Consent, SafeDrain, Testbed, kept_nodes, movers};
+use fauxmaster::kube::aftermath::{Aftermath, Testbed};
+use fauxmaster::kube::eviction::{Consent, kept_nodes, movers};
 use fauxmaster::kube::pod_name;
+use fauxmaster::kube::safe_drain::SafeDrain;
 use scheduler::{Policy, Snapshot};
 use serde::{Serialize, Serializer};
 use serde_json::Value;

@@ -14,7 +14,6 @@
 //! A plan that frees nodes also leaves room for the next rollouts.
 
 mod bound;
-#[doc(hidden)]
 pub mod cluster;
 mod milp;
 mod spare;
@@ -25,7 +24,9 @@ use std::time::Instant;
 
 use anyhow::ensure;
 use cell::{JobKind, TaskId};
-use fauxmaster::internal::{Consent, drain_scope, limit_moves, pace_budgets};
+use fauxmaster::kube::eviction::Consent;
+use fauxmaster::kube::move_limits::{limit_moves, pace_budgets};
+use fauxmaster::kube::scale_down::drain_scope;
 use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{PackOptions, pack, stranding};
 use optimizer_search::repack::board::Board;
@@ -116,7 +117,6 @@ pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackRe
 }
 
 /// A report, and what it does not say about a cluster. This is unstable.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Repacking {
     /// The report.
@@ -129,7 +129,6 @@ pub struct Repacking {
 ///
 /// # Errors
 /// As in [`start`].
-#[doc(hidden)]
 pub fn repack_with(
     trace: &Trace,
     options: &RepackOptions,
@@ -371,7 +370,6 @@ pub fn save_plan(moves: &[MoveReport], path: &Path) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// If the file cannot be written.
-#[doc(hidden)]
 pub fn save_json(moves: &impl serde::Serialize, path: &Path) -> anyhow::Result<()> {
     crate::proof::write_file(path, &serde_json::to_vec_pretty(moves)?)
 }

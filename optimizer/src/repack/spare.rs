@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use cell::Cell;
-use fauxmaster::internal::{Aftermath, ClusterSchedulerArgs, Need, Testbed};
+use fauxmaster::kube::aftermath::{Aftermath, Need, Testbed};
+use fauxmaster::kube::trial::ClusterSchedulerArgs;
 use optimizer_search::repack::board::Board;
 use optimizer_search::repack::empty::{self, Group, candidates, replay};
 use optimizer_search::repack::{Goal, Scope, blocked};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use cell::{GpuRequest, JobId};
-use scheduler::internal::{Coupling, PodFilters};
+use scheduler::state::rule_summary::{Coupling, PodFilters};
 use scheduler::{Draft, Gpus, Slot, Snapshot};
 
 use super::guard::{self, in_some_order};

@@ -4,7 +4,7 @@
 //! a rule concerns. A packing keeps affinity and spread if its pods pass the filters one after the other in some order.
 
 use cell::{DomainKind, TaskId};
-use scheduler::internal::{Coupling, PodFilters};
+use scheduler::state::rule_summary::{Coupling, PodFilters};
 use scheduler::{Draft, Placement, Snapshot};
 
 use super::board::Bin;

@@ -5,7 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use scheduler::internal::Coupling;
+use scheduler::state::rule_summary::Coupling;
 
 use super::board::{Bin, Board, fits};
 use super::refill::worth_of;

@@ -5,14 +5,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Parser;
-use fauxmaster::internal::RunConfig;
+use fauxmaster::run::RunConfig;
 use good_lp::solvers::highs::highs;
 use good_lp::{
     Constraint, Expression, ProblemVariables, Solution, SolutionStatus, SolverModel, Variable,
     constraint, variable,
 };
-use optimizer_search::internal::{Moment, SearchLog, Searched, Total};
-use scheduler::internal::Space;
+use optimizer_search::least_loss::moment::Moment;
+use optimizer_search::least_loss::{SearchLog, Searched, Total};
+use scheduler::loss::space::Space;
 
 /// The number of moments that are taken from each workload, at even distances.
 const MOMENT_COUNT: usize = 50;

@@ -21,7 +21,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use callers::Connector;
-use cell::internal::ExtendedAnswer;
+use cell::live::view::extended::ExtendedAnswer;
 use cell::live::view::{
     Answer, CellStatus, Filter, JobStatus, MachineStatus, Page, Paging, Question, QuotaStatus,
     TaskStatus,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use cell::borglet::{Refusal, *};
 use cell::container::ContainerSpec;
-use cell::internal::{CellFault, EndFacts, ExtendedAnswer, ExtendedReport};
+use cell::ending::{CellFault, EndFacts, ExtendedReport};
+use cell::live::view::extended::ExtendedAnswer;
 use cell::live::view::*;
 use cell::live::*;
 use cell::spec::{JobSpec, MachineSpec};

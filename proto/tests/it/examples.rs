@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cell::borglet::{Refusal, *};
-use cell::internal::{CellFault, EndFacts, ExtendedAnswer, ExtendedReport};
+use cell::ending::{CellFault, EndFacts, ExtendedReport};
+use cell::live::view::extended::ExtendedAnswer;
 use cell::live::view::*;
 use cell::live::*;
 use cell::spec::JobSpec;

@@ -39,21 +39,12 @@ pub mod room;
 mod compat;
 mod first_fit;
 mod insert;
-mod least_loss;
+pub mod least_loss;
 mod search;
-mod stage;
+pub mod stage;
 mod state;
 
-/// What the other crates of this workspace need. It is unstable: any release may change it.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::least_loss::moment::{Group, Kind, Moment, Share, Victim, Waiter};
-    pub use crate::least_loss::{SearchLog, Searched, Total};
-    pub use crate::stage::add_search;
-}
-
 /// Kept for programs that use it.
-#[doc(hidden)]
 pub mod session {
     pub use crate::compat::Session;
 }

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Cell, Constraint, JobId, MachineId, TaskId};
-use scheduler::internal::{ClusterResource, machine_limit};
+use scheduler::state::rule_summary::{ClusterResource, machine_limit};
 use scheduler::{Accounting, Policy, Slot};
 
 /// Number of the resources that every model has.

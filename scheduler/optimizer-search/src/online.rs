@@ -44,7 +44,6 @@ pub fn plan(
 ///
 /// # Panics
 /// If a task already has a place.
-#[doc(hidden)]
 #[must_use]
 pub fn plan_with_gangs(
     start: Snapshot<'_>,

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use cell::{JobKind, TaskId};
-use scheduler::internal::{Improve, Renamed, SavedSearch};
+use scheduler::session::{Improve, SavedSearch};
+use scheduler::stage::Renamed;
 use scheduler::{Assignment, Placement, Session, Snapshot, Step};
 
 use crate::budget::Budget;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Bytes, JobKind, MilliCpu, TaskId};
-use scheduler::internal::{Coupling, PodFilters};
+use scheduler::state::rule_summary::{Coupling, PodFilters};
 use scheduler::{Assignment, Draft, Placement, Snapshot};
 
 use crate::disruption::Disruptions;

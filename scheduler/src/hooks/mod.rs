@@ -275,7 +275,6 @@ impl Hooks {
     }
 
     /// Takes a judge in the place of [`Hooks::score`]. It has to end a run by a panic. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn judged_by(self, judge: Arc<dyn Judge>) -> Self {
         Self { judge: Some(judge), ..self }
@@ -288,7 +287,6 @@ impl Hooks {
     }
 
     /// Whether the hooks were made by [`Hooks::with_state`]. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_state(&self) -> bool {
         self.state.is_there()

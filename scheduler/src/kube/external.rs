@@ -12,7 +12,6 @@ use super::cluster::{Cluster, NodeIndex, PodIndex, RuleIndex, Template};
 
 /// What happened since the last pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Changes {
     /// Whether this is another cluster than that of the last pass, or the first.
     pub is_new: bool,

@@ -150,7 +150,6 @@ pub fn worst(rejections: &[Rejection]) -> Verdict {
 
 /// A [`Rejection`], or that of a filter which it has no variant for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Reason {
     /// The rejection by a [`Plugin`](super::Plugin).
     Plugin(Rejection),

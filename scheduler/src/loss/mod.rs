@@ -10,12 +10,12 @@
 //!
 //! Nothing here changes a snapshot. The pass, the batch queue, migration and the optimizer ask these modules, and carry the answer out.
 
-pub(crate) mod alternatives;
-pub(crate) mod cover;
+pub mod alternatives;
+pub mod cover;
 pub(crate) mod floors;
 pub(crate) mod gang;
-pub(crate) mod objective;
+pub mod objective;
 pub(crate) mod prices;
-pub(crate) mod space;
+pub mod space;
 
 pub(crate) use self::objective::{Loss, Objective};

@@ -20,7 +20,6 @@ pub enum System {
 
 /// What a policy can do.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Abilities {
     /// It charges running tasks their reservations, which may follow their usage.
     pub reclaims: bool,
@@ -52,7 +51,6 @@ pub struct Abilities {
 
 impl Policy {
     /// Returns what the policy can do. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn abilities(&self) -> Abilities {
         let system = match self.base {

@@ -91,7 +91,6 @@ pub struct UnknownPolicy {
 
 impl UnknownPolicy {
     /// Makes the error for a name that another crate looks up, such as that of a file.
-    #[doc(hidden)]
     #[must_use]
     pub const fn because(reason: String) -> Self {
         Self { reason }
@@ -155,7 +154,6 @@ impl Policy {
 
     /// Marks hooks or a judge that read only the tasks that have arrived, and follow when a replay gives these other ids.
     /// A long trace can then stay on disk. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn told_of_stretches(self) -> Self {
         Self { is_told_of_stretches: true, ..self }
@@ -175,14 +173,12 @@ impl Policy {
     }
 
     /// Makes a policy whose victims a rule chooses. A model of Kubernetes can only follow its own rule. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_preemption(self, preemption: Preemption) -> Self {
         Self { preemption, ..self }
     }
 
     /// Returns the rule of preemption. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn preemption(&self) -> Preemption {
         self.preemption
@@ -216,7 +212,6 @@ impl Policy {
 
     /// Lets a Kubernetes policy treat a job that prefers to be spread as a Deployment, and each rack as a zone. The
     /// profile's default constraints then spread the job. Other policies do not change. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_default_spreading(self) -> Self {
         Self { has_default_spreading: true, ..self }
@@ -258,7 +253,6 @@ impl Policy {
     }
 
     /// Whether the policy keeps just the hard rules that a snapshot checks; a profile may lift or add some. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_usual_filters(&self) -> bool {
         let Base::Kube(profile) = &self.base else { return true };

@@ -42,7 +42,6 @@ const SCAN_US: u64 = 10 * SECOND_US;
 
 /// A built-in cluster autoscaler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClusterAutoscaler {
     /// A task that has waited for the sum of these microseconds gets a machine of its own: once, for each core of its job, and
     /// for each GPU.
@@ -155,7 +154,6 @@ impl Situation<'_> {
     }
 }
 
-#[doc(hidden)]
 impl ClusterAutoscaler {
     /// Tells the autoscaler of a pass or of the end of a task, and returns when it wants to be called.
     #[must_use]

@@ -108,13 +108,11 @@ pub trait Judge: Send + Sync {
     }
 
     /// Whether [`Judge::rescore`] is called instead of [`Judge::score`]. This is unstable.
-    #[doc(hidden)]
     fn reads_base(&self) -> bool {
         false
     }
 
     /// Scores machines, given the base policy's score of each. This is unstable.
-    #[doc(hidden)]
     fn rescore(
         &self,
         task: Wanted<'_>,

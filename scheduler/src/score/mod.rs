@@ -161,7 +161,6 @@ pub trait RowScore: Sync {
     const LEAST_NAME_WINS_TIES: bool = false;
 
     /// Changes the class of a task that has fewer GPUs than the first of its job, if the score tells these apart.
-    #[doc(hidden)]
     const FOR_REMAINDERS: Option<fn(Self::Class) -> Self::Class> = None;
 
     /// Extracts the values that the score reads of a host. Called whenever the host changes.
@@ -200,11 +199,9 @@ pub trait RowScore: Sync {
     }
 
     /// Whether [`RowScore::judge`] returns a judge.
-    #[doc(hidden)]
     const IS_JUDGED: bool = false;
 
     /// Returns the judge that chooses instead of this score.
-    #[doc(hidden)]
     fn judge(&self) -> Option<Arc<dyn Judge>> {
         None
     }

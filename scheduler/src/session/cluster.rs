@@ -2,7 +2,6 @@
 
 use super::Session;
 
-#[doc(hidden)]
 impl Session<'_, '_> {
     /// Lets a node join or leave the cluster. A node that is only closed remains a domain of spread constraints.
     pub fn set_present(&mut self, row: usize, is_present: bool, now_ms: u64) {

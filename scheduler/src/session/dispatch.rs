@@ -11,7 +11,6 @@ use crate::queue::rows_of_chosen_racks;
 use crate::stage::{Assignment, Renamed};
 use crate::state::snapshot::{Placement, Snapshot};
 
-#[doc(hidden)]
 impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Offers a waiting task to that stage. If this returns false, the owner has to submit it.
     pub fn dispatch(&mut self, arrival: Arrival, now_us: u64) -> bool {

@@ -3,7 +3,6 @@
 use super::Session;
 use crate::stage::Event;
 
-#[doc(hidden)]
 impl Session<'_, '_> {
     /// Whether a stage wants to hear of events.
     #[must_use]

@@ -66,13 +66,11 @@ pub trait Improve<'c> {
 
 impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Adds the stage that improves passes. This is unstable.
-    #[doc(hidden)]
     pub fn improve_by(&mut self, stage: impl Improve<'c> + 'a) {
         self.improve = Some(Box::new(stage));
     }
 
     /// Whether the policy's hard rules allow all these places together. This is unstable.
-    #[doc(hidden)]
     pub fn admits_all(&mut self, plan: &[Assignment]) -> bool {
         if plan.is_empty() {
             return true;
@@ -98,7 +96,6 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     /// Whether the stage that chooses victims spares one of these that still runs. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn spares(&self, Assignment { task, victims, .. }: &Assignment) -> bool {
         let snapshot = self.placer.snapshot();
@@ -108,28 +105,24 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     /// Whether a search may choose victims, which it may not if a named rule of preemption or the policy's objective does. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn leaves_victims_to_search(&self) -> bool {
         self.stages.preemption == Preemption::Policy && self.stages.objective.is_none()
     }
 
     /// Whether the policy's objective chooses the victims. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn weighs_losses(&self) -> bool {
         self.stages.objective.is_some()
     }
 
     /// Whether a victim has to stop before it can get another place. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn holds_victims(&self) -> bool {
         self.master.is_some()
     }
 
     /// Returns the gangs and single tasks that had their turn in the last pass, and still wait. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn passed_over(&self) -> Vec<Vec<TaskId>> {
         let queued = self.jobs.iter().flat_map(|jobs| jobs.passed_over());
@@ -137,7 +130,6 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     /// Corrects the last pass. All tasks of a gang must have the same kind of correction. This is unstable.
-    #[doc(hidden)]
     pub fn correct(&mut self, corrections: &[(TaskId, Correction)], now_ms: u64) {
         // All tasks leave before any is placed, so that each finds its GPU devices free.
         for &(task, correction) in corrections {
@@ -184,7 +176,6 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     /// Adds a task to the queue again that was admitted before. This is unstable.
-    #[doc(hidden)]
     pub fn put_back(&mut self, task: TaskId, now_ms: u64) {
         self.join_queue(task, now_ms);
     }

@@ -13,7 +13,6 @@ use crate::migration::{self, Clearing, MoveLimits};
 use crate::queue::JobQueue;
 use crate::stage::{Move, Queue, QueueOrder, Rental, Resize, Step};
 
-#[doc(hidden)]
 impl Session<'_, '_> {
     /// Returns the milli-cores and bytes that the policy reserves for running tasks, where it has an opinion.
     pub fn reservations(&mut self) -> BTreeMap<TaskId, [Option<u64>; 2]> {

@@ -41,7 +41,6 @@ impl MasterRules {
     }
 }
 
-#[doc(hidden)]
 impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Switches the rules on, after the batch queue was set. The owner then has to [hold](Session::hold_victim) each victim
     /// that a pass leaves without a place.

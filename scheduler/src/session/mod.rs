@@ -97,7 +97,6 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     /// Adds the stages that the options of a run ask for, after the batch queue if there is to be one. This is unstable.
-    #[doc(hidden)]
     pub fn add_stages(&mut self, additions: Additions) {
         self.stages.add(additions, self.placer.snapshot());
         self.jobs.iter_mut().for_each(|jobs| jobs.migrates = additions.migrates);
@@ -375,7 +374,6 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
     }
 
     /// Makes a pass without the stages that admit and improve. This is unstable.
-    #[doc(hidden)]
     pub fn place_admitted(&mut self, now_ms: u64) -> Vec<Step> {
         if self.jobs.is_none() && self.master.is_none() {
             return self.placer.pass(now_ms);

@@ -5,7 +5,6 @@ use cell::TaskId;
 use super::Session;
 use crate::provision::{ClusterAutoscaler, Decision, Fit, Fleet, Outlook, Situation, WaitingTask};
 
-#[doc(hidden)]
 impl Session<'_, '_> {
     /// Returns what an autoscaler proposes, planned with the policy's filters. The owner adds and removes the leases.
     pub fn provision(

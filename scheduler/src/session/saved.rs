@@ -28,7 +28,6 @@ pub struct Saved {
 
 impl Saved {
     /// Lets the next session try all waiting tasks again, as one does that is restored from a file. This is unstable.
-    #[doc(hidden)]
     pub fn forget_failures(&mut self) {
         self.place.pass.iter_mut().for_each(|pass| pass.failures = None);
     }
@@ -37,7 +36,6 @@ impl Saved {
 /// A task, its row, its GPU devices, and its CPU and RAM if a reservation has changed its charge.
 type Running = (TaskId, usize, u16, Option<[u64; 2]>);
 
-#[doc(hidden)]
 impl<'a, 'c: 'a> Session<'a, 'c> {
     /// Returns all that later decisions depend on, except the state of hooks and of an external scheduler.
     #[must_use]

@@ -60,7 +60,6 @@ pub struct Event {
 
 impl Event {
     /// Makes an event, for the owner of a cell. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn new(
         time: f64,

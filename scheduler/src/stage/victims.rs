@@ -12,7 +12,6 @@ use crate::state::view::View;
 /// The rule that chooses the victims of a task that fits nowhere. Under every rule, a victim has a lower priority than that
 /// task and is not in production, and disruption budgets hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Preemption {
     /// The policy's own rule, including its hook `victims` and the evictions of an optimizer.
     #[default]

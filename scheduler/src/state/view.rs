@@ -45,7 +45,6 @@ pub struct Past {
 }
 
 /// What the owner knows about the kinds and speeds of its jobs. This is unstable.
-#[doc(hidden)]
 pub trait Profiles: Send + Sync {
     fn kind(&self, job: JobId) -> &str;
     /// The least, the submitted and the greatest number of tasks of an elastic job.
@@ -90,7 +89,6 @@ pub struct Timeline {
     pub finished: Vec<FinishedJob>,
     /// Past usage, if the owner knows it.
     pub usage: Option<Usage>,
-    #[doc(hidden)]
     pub profiles: Option<Arc<dyn Profiles>>,
     /// The state of each machine, if there is an autoscaler.
     pub machines: Vec<MachineState>,

@@ -21,7 +21,7 @@ use borgmaster_replica::node::Membership;
 use borgmaster_replica::replica::{Answer, Input, Output, first_write};
 use cell::MachineId;
 use cell::borglet::Refusal;
-use cell::internal::ExtendedReport;
+use cell::ending::ExtendedReport;
 use cell::live::{Amounts, Done, Op, Quota, Settings};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cell::internal::{BudgetRule, PodCount};
+use cell::kube::recording::{BudgetRule, PodCount};
 use cell::kube::{DisruptionBudget, Selector};
 use k8s_openapi::api::policy::v1 as policy;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

@@ -1,7 +1,8 @@
 //! Reads how a Deployment rolls out its next revision.
 
-use cell::internal::{PodCount, RolloutPace};
 use cell::kube::Pod;
+use cell::kube::recording::PodCount;
+use cell::kube::service::RolloutPace;
 use k8s_openapi::api::apps::v1 as apps;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 

@@ -7,7 +7,6 @@ pub const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";
 
 /// A machine type.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Listed {
     /// A machine of it, which has the type's name and its [terms](Machine::terms).
     pub machine: Machine,
@@ -16,19 +15,15 @@ pub struct Listed {
     /// How many can be had.
     pub most: Option<u64>,
     /// The type as its column names it, which a label `type` does not change.
-    #[doc(hidden)]
     pub type_name: String,
     /// The column `labels`.
-    #[doc(hidden)]
     pub labels: Attributes,
     /// The most pods on a Kubernetes node of it.
-    #[doc(hidden)]
     pub pods: Option<i64>,
 }
 
 impl Listed {
     /// Makes a type that is named as its machine says, without labels or a limit on pods.
-    #[doc(hidden)]
     #[must_use]
     pub fn new(machine: Machine, count: u64, most: Option<u64>) -> Self {
         let type_name = machine.machine_type().to_owned();

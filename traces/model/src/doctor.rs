@@ -52,7 +52,6 @@ impl Finding {
     }
 
     /// Returns the stable code of the finding's note, or the name of its kind if it counts something. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn code(&self) -> &'static str {
         self.note.strip_prefix(TOLD).unwrap_or(self.kind.name())
@@ -113,7 +112,6 @@ impl Doctor {
     }
 
     /// Returns the line of one of the findings. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn line(&self, finding: &Finding) -> String {
         self.line_with(finding, finding.note)
@@ -142,7 +140,6 @@ impl Doctor {
     }
 
     /// Lists the first unread files, and how many more there are.
-    #[doc(hidden)]
     pub fn unread_file_names(&self) -> String {
         let more = self.unread_files.len().saturating_sub(NAMED_MAX);
         let names = self.unread_files.len().min(NAMED_MAX);

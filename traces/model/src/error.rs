@@ -85,7 +85,6 @@ pub enum TraceError {
 
 impl TraceError {
     /// Returns the error for a source that names none of the `known` formats, which are the same in every call.
-    #[doc(hidden)]
     pub fn unknown_format<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Self {
         KNOWN_FORMATS
             .get_or_init(|| known.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "));

@@ -25,7 +25,6 @@ pub struct Notes {
 
 /// A report on a trace that each front end can put into its own words. Its serialised form is that of the trace cache.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ExtendedDoctor {
     /// The report in its released form, which has the words of the command line.
     #[serde(with = "StoredDoctor")]

@@ -11,13 +11,11 @@ pub struct Kinship {
     /// The number of each job's name. Jobs that run the same program mostly have the same name.
     names: HashMap<u64, usize>,
     /// Scheduling classes, which are only written back.
-    #[doc(hidden)]
     pub classes: HashMap<u64, u8>,
 }
 
 impl Kinship {
     /// Takes every job for one that has no parent.
-    #[doc(hidden)]
     pub fn forget_parents(&mut self) {
         self.parent_of.clear();
         self.parents.clear();
@@ -52,7 +50,6 @@ impl Kinship {
     }
 
     /// Whether the end of a job ended others.
-    #[doc(hidden)]
     pub fn is_parent(&self, job: u64) -> bool {
         self.parents.contains(&job)
     }

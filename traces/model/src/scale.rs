@@ -24,7 +24,6 @@ pub const PRIORITY_MONITORING: u8 = PRIORITY_MAX;
 
 /// Amounts of a row, each of which may be missing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Amounts {
     /// CPU.
     pub cpu: Option<MilliCpu>,
@@ -33,17 +32,13 @@ pub struct Amounts {
     /// Disk.
     pub disk: Option<Bytes>,
     /// GPUs, which only our own tables have.
-    #[doc(hidden)]
     pub gpu: GpuRequest,
     /// CPU and RAM as the row states them, in `SHARES_OF_ONE`ths of the largest machine.
-    #[doc(hidden)]
     pub shares: [u64; 2],
     /// Number of amounts that were above 1, the share of the largest machine, and were reduced to
     /// 1.
-    #[doc(hidden)]
     pub clipped_count: u32,
     /// The largest amount as the row states it, without its fraction.
-    #[doc(hidden)]
     pub largest: u64,
 }
 
@@ -89,7 +84,6 @@ impl Scale {
 }
 
 impl Amounts {
-    #[doc(hidden)]
     pub fn exact(
         cpu: Option<MilliCpu>,
         ram: Option<Bytes>,
@@ -100,7 +94,6 @@ impl Amounts {
     }
 
     /// Returns whether CPU, RAM and disk are all stated, as in a complete request.
-    #[doc(hidden)]
     pub fn is_complete_request(self) -> bool {
         self.cpu.is_some() && self.ram.is_some() && self.disk.is_some()
     }

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// The kind, the bounds and the unit of work of a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Profile {
     /// Position in [`BatchLog::kinds`](crate::history::BatchLog::kinds); 0 is none.
     pub kind: u32,
@@ -17,7 +16,6 @@ pub struct Profile {
 
 /// What the work of an act counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum WorkUnit {
     /// Microseconds at speed 1.
     #[default]
@@ -30,7 +28,6 @@ pub enum WorkUnit {
 
 /// How far apart the tasks of a gang are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Span {
     /// They are on one machine.
     #[default]
@@ -43,7 +40,6 @@ pub enum Span {
 
 /// What a job has in common with its neighbour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Shared {
     /// The machine.
     Machine,
@@ -53,7 +49,6 @@ pub enum Shared {
 
 /// The places for which a row holds. `None` is any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Row {
     /// The job's kind.
     pub kind: Option<String>,

@@ -107,7 +107,9 @@ impl Folder {
         }
         let written = match postcard::serialize_with_flavor(&(seen, value), Encoded(buffer)) {
             Ok(checksum) => Ok(checksum),
-            Err(SerializerError::PushError(error) | SerializerError::FinalizeError(error)) => Err(error),
+            Err(SerializerError::PushError(error) | SerializerError::FinalizeError(error)) => {
+                Err(error)
+            }
             Err(_) => Err(io::ErrorKind::InvalidData.into()),
         };
         let stored = written.and_then(|checksum| {

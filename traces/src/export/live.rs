@@ -8,8 +8,8 @@ use std::io;
 use std::path::Path;
 
 use cell::borglet::ExitCause;
+use cell::ending::CellFault;
 use cell::file::CellFile;
-use cell::internal::CellFault;
 use cell::live::{
     Change, DeathCause, Entry, EvictCause, JobEnd, Phase, State, TaskRecord, TaskStep, Timestamp,
     What,

@@ -11,17 +11,16 @@
 mod live;
 mod live_settings;
 mod parquet;
-pub(crate) mod replay;
+pub mod replay;
 mod settings;
 mod tables;
-pub(crate) mod tables_2011;
+pub mod tables_2011;
 
 pub use self::live::CellExport;
 pub use self::replay::ReplayExport;
 
 /// Options of an export.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ExportOptions {
     /// A secret with which all names are hashed, so that nobody can test a guess; `None`: they stay as they are.
     pub salt: Option<[u8; 32]>,
@@ -29,7 +28,6 @@ pub struct ExportOptions {
 
 /// What an export has written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
-#[non_exhaustive]
 pub struct Exported {
     /// Rows of `machine_events`.
     pub machine_events: u64,

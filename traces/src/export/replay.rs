@@ -109,7 +109,6 @@ impl ReplayExport {
     ///
     /// # Errors
     /// If a file cannot be written.
-    #[doc(hidden)]
     pub fn save(&mut self) -> io::Result<SavedExport> {
         Ok(SavedExport {
             tables: self.tables.save()?,
@@ -125,7 +124,6 @@ impl ReplayExport {
     ///
     /// # Errors
     /// If the folder no longer has the rows before it.
-    #[doc(hidden)]
     pub fn resume(folder: &Path, saved: SavedExport) -> io::Result<Self> {
         let SavedExport { tables, shift_us, machine_ids, jobs, ending, submitted_us } = saved;
         Ok(Self {
@@ -143,7 +141,6 @@ impl ReplayExport {
     ///
     /// # Errors
     /// If the file cannot be written.
-    #[doc(hidden)]
     pub fn write_settings(
         &self,
         mut settings: ExportSettings,
@@ -154,7 +151,6 @@ impl ReplayExport {
     }
 
     /// Completes the next event of a task. This is unstable.
-    #[doc(hidden)]
     pub const fn run_ends(&mut self, task: TaskKey, end: RunEnd) {
         self.run_end = Some((task, end));
     }
@@ -176,7 +172,6 @@ impl ReplayExport {
     }
 
     /// Adds that a rented machine has come or gone. This is unstable.
-    #[doc(hidden)]
     pub fn write_rental(
         &mut self,
         time_us: u64,

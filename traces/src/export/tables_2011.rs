@@ -113,7 +113,6 @@ impl TableWriter {
     ///
     /// # Errors
     /// If the tables cannot be written.
-    #[doc(hidden)]
     pub fn save(&mut self) -> io::Result<SavedTables> {
         let mut lengths = [0; 2];
         for (table, length) in [&mut self.machines, &mut self.tasks].into_iter().zip(&mut lengths) {
@@ -133,7 +132,6 @@ impl TableWriter {
     ///
     /// # Errors
     /// If the folder no longer has the rows before it.
-    #[doc(hidden)]
     pub fn resume(folder: &Path, saved: SavedTables) -> io::Result<Self> {
         let SavedTables { lengths, shift_us, jobs, header } = saved;
         let open = |table, length| cut(&folder.join(table).join(UNFINISHED), length).map(packed);
@@ -190,7 +188,6 @@ impl TableWriter {
     ///
     /// # Errors
     /// If the table cannot be written.
-    #[doc(hidden)]
     pub fn write_rental(
         &mut self,
         time_us: TimeUs,

@@ -9,7 +9,7 @@ mod built_in;
 pub(crate) mod dlrm;
 pub(crate) mod helios;
 pub(crate) mod huawei;
-pub(crate) mod not_found;
+pub mod not_found;
 pub(crate) mod opendc;
 pub(crate) mod pbs;
 pub(crate) mod philly;

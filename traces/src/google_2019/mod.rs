@@ -13,7 +13,7 @@
 mod order;
 pub(crate) mod rows;
 pub(crate) mod runs;
-pub(crate) mod settings;
+pub mod settings;
 mod spilled;
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::expand_host_list;
+use cell::host_list::expand_host_list;
 use cell::{Capacity, Machine, MilliCpu};
 use traces_model::submissions::{Run, TASK_COUNT_MAX};
 use traces_tables::rows::items;

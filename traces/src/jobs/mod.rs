@@ -18,7 +18,7 @@ mod build;
 pub(crate) mod components;
 mod division;
 mod eligible;
-pub(crate) mod extra_columns;
+pub mod extra_columns;
 pub(crate) mod infer;
 mod mixed_nodes;
 mod plausibility;

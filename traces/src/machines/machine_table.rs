@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use cell::internal::{HostListError, expand_host_list};
+use cell::host_list::{HostListError, expand_host_list};
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;

@@ -52,8 +52,7 @@ impl Sorter {
     pub(super) fn add(&mut self, group: &Group) -> Result<(), TraceError> {
         let (first_us, start) = (group.first_us(), self.bytes.len());
         self.bytes.extend(first_us.to_le_bytes());
-        postcard::to_extend(group, &mut self.bytes)
-            .expect("a group can be encoded");
+        postcard::to_extend(group, &mut self.bytes).expect("a group can be encoded");
         self.records.push(Record { first_us, bytes: start..self.bytes.len() });
         if self.bytes.len() >= RUN_BYTES { self.write_run() } else { Ok(()) }
     }

@@ -23,7 +23,7 @@ mod rows;
 mod sample_store;
 mod samples;
 mod subjects;
-pub(crate) mod table;
+pub mod table;
 #[cfg(test)]
 mod tests;
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cell::borglet::{Details, ExitCause, Incarnation, Usage, WantedTask};
-use cell::internal::{CellFault, EndFacts};
+use cell::ending::{CellFault, EndFacts};
 
 use crate::input::{Action, Found, FoundState, Input, TaskEvent};
 

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use cell::borglet::{Incarnation, TaskKey};
-use cell::internal::{NODES_VARIABLE, ScriptOn, ScriptRun};
 use cell::live::ExtendedOp;
+use cell::live::script::{NODES_VARIABLE, ScriptRun};
+use cell::spec::script::ScriptOn;
 use client::{Client, Session};
 
 use crate::syntax::even_shares;

@@ -19,7 +19,8 @@ use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use cell::internal::{TIME_LIMIT_VARIABLE, fill_file_pattern};
+use cell::live::script::TIME_LIMIT_VARIABLE;
+use cell::live::view::script::fill_file_pattern;
 use nix::sys::signal::{SigHandler, Signal, kill, raise};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use callers::{Key, Peer, Socket};
-use cell::internal::StepEndpoint;
+use cell::live::script::StepEndpoint;
 use cell::live::view::{Filter, TaskStatus};
 use cell::live::{ExtendedOp, Rejected};
 use client::Error;

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use cell::internal::expand_host_list;
+use cell::host_list::expand_host_list;
 
 use crate::allocation::{GpuRequest, Sharing, StepRequest};
 use crate::syntax::{self, count};

@@ -5,7 +5,8 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use cell::internal::{NODES_VARIABLE, fill_file_pattern};
+use cell::live::script::NODES_VARIABLE;
+use cell::live::view::script::fill_file_pattern;
 use rustix::fs::Access;
 
 use super::options::Options;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use cell::TaskId;
-use cell::internal::EndCause;
+use cell::ending::EndCause;
 use cell::live::{AfterStop, EvictCause, Phase, State, Timestamp};
-use scheduler::internal::Patience;
+use scheduler::state::stakes::Patience;
 use scheduler::{Occupancy, Policy};
 
 use super::pass_options;

@@ -12,7 +12,7 @@ use cell::live::{
 };
 use cell::{MachineId, TaskId};
 use scheduler::feasible::Infeasible;
-use scheduler::internal::UsageHistory;
+use scheduler::state::services::UsageHistory;
 use scheduler::why::{explain, explain_choice, in_kubernetes_words};
 use scheduler::{Occupancy, Policy, Snapshot};
 
@@ -46,7 +46,6 @@ pub fn why_at(
 }
 
 /// What only the leader knows for an explanation. This is unstable.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct LeaderKnowledge {
     /// The past usage of jobs.
@@ -59,7 +58,6 @@ pub struct LeaderKnowledge {
 ///
 /// # Errors
 /// If there is no such task.
-#[doc(hidden)]
 pub fn why_of_leader(
     state: &State,
     now: Timestamp,

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::{LastRun, Start};
+use cell::live::past::{LastRun, Start};
 use cell::live::{State, Timestamp};
 use cell::{MachineId, TaskId};
 

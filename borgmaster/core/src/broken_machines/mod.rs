@@ -12,7 +12,8 @@ mod evidence;
 use std::collections::BTreeMap;
 
 use cell::borglet::ExitCause;
-use cell::internal::{CellFault, Closure, ClosureChange, ClosureReason, EndCause};
+use cell::ending::{CellFault, EndCause};
+use cell::live::closure::{Closure, ClosureChange, ClosureReason};
 use cell::live::{DeathCause, Event, ExtendedOp, State, TaskStep, Timestamp, What};
 use cell::{MachineId, TaskId};
 

@@ -2,7 +2,7 @@
 
 use borglet_agent::TaskEvent;
 use cell::borglet::ExitCause;
-use cell::internal::{CellFault, EndFacts};
+use cell::ending::{CellFault, EndFacts};
 use cell::live::{ExtendedOp, JobEnd, Op, Settings, State};
 use serde_json::{Value, json};
 

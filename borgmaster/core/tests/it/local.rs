@@ -5,7 +5,7 @@ use borglet_agent::{Action, Input as AgentInput, TaskEvent};
 use borgmaster_core::{Config, Input, Machines, ShardInput, ShardOutput, SingleReplica};
 use cell::MachineId;
 use cell::borglet::{ExitCause, MachineCapacity, TaskKey, Usage, WantedTask};
-use cell::internal::LastRunStatus;
+use cell::live::view::extended::LastRunStatus;
 use cell::live::{
     Done, JobEnd, JobRecord, Op, Outcome, Quota, RULES_NEWEST, Settings, State, Timestamp,
 };

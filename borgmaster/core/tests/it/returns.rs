@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use borglet_agent::TaskEvent;
 use cell::MachineId;
 use cell::borglet::{ExitCause, Incarnation};
-use cell::internal::{ScriptRun, StepEndpoint};
+use cell::live::script::{ScriptRun, StepEndpoint};
 use cell::live::view::{Filter, Paging, Question};
 use cell::live::{ExtendedOp, JobEnd, Op, State};
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use borglet_agent::TaskEvent;
 use cell::borglet::ExitCause;
-use cell::internal::ScriptRun;
+use cell::live::script::ScriptRun;
 use cell::live::{ExtendedOp, JobEnd, Op, Outcome, RULES_NEWEST, Settings};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use cell::MachineId;
 use cell::borglet::ExitCause;
-use cell::internal::ExtendedEvent;
+use cell::live::view::describe::ExtendedEvent;
 use cell::live::{DeathCause, Event, State, TaskStep, What};
 use maud::{Markup, html};
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use borgmaster_core::ask;
 use cell::borglet::{Incarnation, TaskKey};
-use cell::internal::{ArrayIds, CellFault, LastRunStatus, OutputFiles, RunNames};
+use cell::ending::CellFault;
+use cell::live::view::extended::LastRunStatus;
+use cell::live::view::script::{ArrayIds, OutputFiles, RunNames};
 use cell::live::view::{PhaseKind, TaskStatus, Why, describe_death, describe_exit};
 use cell::live::{Amounts, TaskStep, Timestamp, What};
 use cell::{Host, JobKind, MachineId, TaskId};

@@ -1,8 +1,8 @@
 //! The table of tasks, on the pages of a job and of a machine.
 
 use cell::TaskId;
-use cell::internal::ArrayIds;
 use cell::live::Phase;
+use cell::live::view::script::ArrayIds;
 use cell::live::view::{JobStatus, PhaseKind};
 use client::show::{self, grouped};
 use maud::{Markup, html};

@@ -101,7 +101,6 @@ impl State {
     }
 
     /// Returns the runs that a machine has or would get back, and that its borglet must not start if it does not know them.
-    #[doc(hidden)]
     #[must_use]
     pub fn started_runs_on(&self, machine: MachineId) -> Vec<(TaskKey, Incarnation)> {
         let mut runs = Vec::new();
@@ -127,7 +126,6 @@ impl State {
 
     /// Returns whether an observation shows that a lost run is not worth taking back: it has vanished, or it has failed while it
     /// was cut off from its gang.
-    #[doc(hidden)]
     #[must_use]
     pub fn ends_lost_run(&self, observation: &Observation) -> bool {
         let Seen::Exited(exit) = &observation.seen else { return false };

@@ -71,7 +71,6 @@ impl Streak {
 
 impl State {
     /// Iterates over the machines that a job avoids because its tasks fail quickly there, each with the end of that pause.
-    #[doc(hidden)]
     pub fn failing_machines(&self, slot: JobId) -> impl Iterator<Item = (MachineId, Timestamp)> {
         let streaks =
             self.extended.quick_failures.get(&self.job_at(slot).uid).into_iter().flatten();

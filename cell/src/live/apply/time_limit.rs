@@ -35,7 +35,6 @@ impl JobRecord {
 
 impl State {
     /// Iterates over the running tasks that have used up their time limit, by the times in the log.
-    #[doc(hidden)]
     pub fn overdue_tasks(&self, now: Timestamp) -> impl Iterator<Item = TaskId> {
         let limited = self
             .jobs()
@@ -50,7 +49,6 @@ impl State {
     }
 
     /// Returns when a running task will reach its time limit, by the times in the log.
-    #[doc(hidden)]
     #[must_use]
     pub fn time_limit_at(&self, id: TaskId) -> Option<Timestamp> {
         let Phase::Running { started_at, .. } = self.record(id).phase else { return None };

@@ -28,31 +28,23 @@ pub enum ExtendedOp {
     /// placement that is to end.
     Reassign(Vec<(Incarnation, Assignment)>),
     /// Adds facts to the exits that the next command of the same entry observes.
-    #[doc(hidden)]
     DescribeEnds(BTreeMap<Incarnation, EndFacts>),
     /// Stops these placements, because they have run for as long as their jobs' time limits allow.
-    #[doc(hidden)]
     TimeOut(BTreeMap<Incarnation, TaskKey>),
     /// Closes machines that do not work, and opens those that work again.
-    #[doc(hidden)]
     Close(Vec<ClosureChange>),
     /// Prepares a state that may lack the cell's latest changes to take the machines over.
-    #[doc(hidden)]
     Recover {
         /// Time of the state's last entry before the recovery.
         saved_at: Timestamp,
     },
     /// Stops a batch script, and lets it wait for another run.
-    #[doc(hidden)]
     Requeue(ScriptRun),
     /// Publishes where a node of a batch script accepts job steps.
-    #[doc(hidden)]
     OfferSteps(ScriptRun, StepEndpoint),
     /// Gives a new cell the defaults that version 6 of the rules has brought.
-    #[doc(hidden)]
     UseNewDefaults,
     /// Takes a machine out of service, and lets its tasks finish.
-    #[doc(hidden)]
     Cordon {
         /// Name of the machine.
         machine: String,
@@ -60,7 +52,6 @@ pub enum ExtendedOp {
         deadline_in_ms: Option<u64>,
     },
     /// Changes the time limit of a job, and nothing else.
-    #[doc(hidden)]
     SetTimeLimit {
         /// Name of the job.
         job: String,

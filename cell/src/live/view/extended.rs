@@ -128,7 +128,6 @@ const fn exit_code(phase: &Phase) -> Option<i32> {
 
 impl State {
     /// Returns the latest run of a task that has ended.
-    #[doc(hidden)]
     #[must_use]
     pub fn last_run_status(&self, id: TaskId) -> Option<LastRunStatus> {
         let run = self.record(id).last_run()?;
@@ -143,7 +142,6 @@ impl State {
     }
 
     /// Returns when the first of a job's running tasks reaches the job's time limit.
-    #[doc(hidden)]
     #[must_use]
     pub fn next_time_limit_at(&self, slot: JobId) -> Option<Timestamp> {
         let job = self.job_at(slot);
@@ -164,7 +162,6 @@ impl State {
     }
 
     /// Returns the additions to an answer of this state.
-    #[doc(hidden)]
     #[must_use]
     pub fn extend_answer(&self, answer: &Answer) -> ExtendedAnswer {
         let mut extended = ExtendedAnswer::default();

@@ -10,15 +10,15 @@
 //! must not change.
 
 mod ask;
-pub(crate) mod cause;
-pub(crate) mod describe;
-pub(crate) mod extended;
+pub mod cause;
+pub mod describe;
+pub mod extended;
 mod json;
 mod list;
 mod plan;
 mod queue;
 mod scaling;
-pub(crate) mod script;
+pub mod script;
 
 pub use ask::{Answer, Question};
 pub use describe::{describe, describe_death, describe_exit, describe_left};

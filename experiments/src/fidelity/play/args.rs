@@ -7,8 +7,10 @@ use anyhow::{Context, ensure};
 use cell::queue::QueueSettings;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, value_parser};
-use fauxmaster::internal::{RulesName, Run, RunConfig, TimeArg};
 use fauxmaster::reading::WindowArgs;
+use fauxmaster::run::choices::RulesName;
+use fauxmaster::run::values::TimeArg;
+use fauxmaster::run::{Run, RunConfig};
 use scheduler::Policy;
 use scheduler::queue::DISCIPLINES;
 

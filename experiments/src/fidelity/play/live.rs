@@ -9,8 +9,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use cell::internal::Cause;
 use cell::live::EvictCause;
+use cell::live::view::cause::Cause;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

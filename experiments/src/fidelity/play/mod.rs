@@ -18,7 +18,7 @@ mod workload;
 use std::sync::atomic::AtomicBool;
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::Run;
+use fauxmaster::run::Run;
 use scheduler::Policy;
 use traces::TraceError;
 use traces::history::History;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, bail, ensure};
 use cell::queue::QueueSettings;
 use cell::spec::CellBuilder;
-use fauxmaster::internal::Run;
+use fauxmaster::run::Run;
 use replay::{Watch, Whole, replay_scenario};
 use scheduler::{Policy, mix};
 use traces::events::{Happened, TaskEventKind, TaskKey};

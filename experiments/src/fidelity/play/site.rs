@@ -10,9 +10,9 @@ use cell::live::State;
 use cell::queue::QueueSettings;
 use cell::spec::MachineSpec;
 use cell::{Bytes, Host, MilliCpu, Priority, TaskState};
-use fauxmaster::internal::Run;
+use fauxmaster::run::Run;
 use serde_json::json;
-use traces::internal::ExportSettings;
+use traces::google_2019::settings::ExportSettings;
 
 use super::args::Variant;
 use super::workload::{Workload, real_ms};

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use anyhow::ensure;
 use cell::spec::{JobSpec, MachineSpec};
 use cell::{JobId, MachineId, MilliCpu, Resources};
+use traces::events::original_job;
 use traces::history::{History, TaskNumber, What};
-use traces::internal::original_job;
 
 use super::{FidelityArgs, specs};
 use crate::number::counted;

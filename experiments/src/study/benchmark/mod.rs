@@ -40,7 +40,6 @@ use crate::public_traces::DataArgs;
 
 /// What a benchmark compares.
 #[derive(Clone, Debug, clap::Args)]
-#[non_exhaustive]
 pub struct BenchmarkArgs {
     /// Placement policies to compare [default: the suite's policies]
     ///

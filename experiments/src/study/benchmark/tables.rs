@@ -1,7 +1,7 @@
 //! The files, tables and sentences of a scorecard. A case with a [flaw](Row::flaw) counts in none of its figures.
 
-use fauxmaster::internal::Units;
 use fauxmaster::metrics::{amount, distinct};
+use fauxmaster::units::Units;
 use replay::metrics::Unit;
 use serde_json::{Value, json};
 

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fauxmaster::internal::{Better, Extent};
+use fauxmaster::measure::names::Better;
+use fauxmaster::measure::values::Extent;
 use fauxmaster::metrics::{amount, distinct};
 use replay::metrics::Unit;
 

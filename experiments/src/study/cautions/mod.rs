@@ -10,7 +10,7 @@ mod workload;
 
 use std::collections::BTreeSet;
 
-use fauxmaster::internal::Extent;
+use fauxmaster::measure::values::Extent;
 use fauxmaster::metrics::distinct;
 use serde::Serialize;
 

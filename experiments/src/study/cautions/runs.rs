@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fauxmaster::internal::Extent;
+use fauxmaster::measure::values::Extent;
 use warnings::{Spelling, Warning};
 
 use super::{Caution, Check};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use fauxmaster::internal::{PERCENTILE_COUNT_MIN, Sampling};
 use fauxmaster::metrics::distinct;
+use fauxmaster::skewed_interval::{PERCENTILE_COUNT_MIN, Sampling};
 
 use super::{Caution, Check};
 use crate::number::count;

@@ -1,6 +1,6 @@
 //! Cautions about the load of a study's replays, and about the time that counts.
 
-use fauxmaster::internal::Extent;
+use fauxmaster::measure::values::Extent;
 use fauxmaster::metrics::amount;
 use replay::metrics::{METRICS, Unit};
 use warnings::Warning;

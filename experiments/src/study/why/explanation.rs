@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use fauxmaster::internal::{Units, custom_quantity};
+use fauxmaster::measure::names::custom_quantity;
 use fauxmaster::measure::{Command, Quantity, quantity};
 use fauxmaster::metrics::{amount, distinct};
-use replay::internal::Wait;
+use fauxmaster::units::Units;
+use replay::watch::Wait;
 use serde::Serialize;
 use serde_json::json;
 

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use cell::{MachineId, Resources, TaskId};
-use fauxmaster::internal::Observer;
-use replay::internal::{Demand, PackedCell, Wait};
+use fauxmaster::measure::observe::Observer;
+use replay::metrics::packing::PackedCell;
 use replay::records::AttemptRecord;
+use replay::watch::{Demand, Wait};
 use replay::{Report, SampledCell, Watch};
 use scheduler::{Plan, Policy, Snapshot};
 use traces::history::History;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::Better;
 use fauxmaster::measure::main_metrics;
+use fauxmaster::measure::names::Better;
 use fauxmaster::metrics::distinct;
 use replay::Scenario;
 use replay::metrics::METRICS;

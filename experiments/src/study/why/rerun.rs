@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, ensure};
-use fauxmaster::internal::Stage;
-use replay::internal::Wait;
+use fauxmaster::measure::observe::Stage;
+use replay::watch::Wait;
 
 use super::choice::{Duel, Side};
 use super::evictions::{self, Losses};

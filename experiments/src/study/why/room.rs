@@ -1,6 +1,6 @@
 //! Says what keeps a waiting task from the free resources of the cell.
 
-use replay::internal::Demand;
+use replay::watch::Demand;
 
 use super::observer::Stuck;
 use super::waiting::{Resource, Weight};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use replay::internal::{Demand, Wait};
+use replay::watch::{Demand, Wait};
 
 use crate::number::decimal;
 

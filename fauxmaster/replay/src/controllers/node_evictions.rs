@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use cell::MachineId;
-use cell::internal::RecordedNode;
+use cell::kube::recording::RecordedNode;
 use cell::kube::{Taint, TaintEffect};
 use scheduler::kube::taint_toleration::tolerates;
 use traces_model::history::TaskNumber;

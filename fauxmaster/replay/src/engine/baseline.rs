@@ -6,7 +6,7 @@
 //! A scheduler's session borrows its cell, so limits cannot change under it. When they do, the engine pauses, and goes
 //! on in a copy of the history that has them.
 
-use scheduler::internal::{CountRule, LimitRule};
+use scheduler::maintain::{CountRule, LimitRule};
 use traces_model::events::Happened;
 use traces_model::history::History;
 

@@ -5,11 +5,11 @@
 //! - `stretches`: the public functions, which run one engine per stretch of a history. `baseline`: the two replays of autoscaling.
 //! - `paused`: the state between two stretches. `released`: that state as earlier versions stored it.
 
-pub(crate) mod baseline;
+pub mod baseline;
 mod drain;
 pub(crate) mod paused;
 mod released;
-pub(crate) mod stretches;
+pub mod stretches;
 
 use std::ops::ControlFlow;
 

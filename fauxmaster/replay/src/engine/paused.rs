@@ -32,7 +32,6 @@ impl Paused {
     }
 
     /// Returns the latest pause of the replay as submitted, if this is one of an autoscaled replay. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn baseline(&self) -> Option<&Self> {
         self.baseline.as_deref()
@@ -47,7 +46,6 @@ impl Paused {
 
     /// Returns the tasks of the last stretch's history that later stretches must have: those that are alive or awaited, and
     /// those of jobs that are not closed. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn needed(&self, history: &History) -> Vec<TaskNumber> {
         let blocked = self
@@ -69,7 +67,6 @@ impl Paused {
     }
 
     /// Returns [`Stretches::groups`](crate::Stretches::groups) at the end of the stretch. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn groups(&self) -> &[[u64; 2]] {
         &self.groups

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::internal::{self, Lease, SavedSerial, SavedShared};
+use scheduler::dispatch::{SavedSerial, SavedShared};
 use scheduler::own::view::FinishedJob;
+use scheduler::provision::Lease;
 use serde::Deserialize;
 use traces_model::history::TaskNumber;
 use traces_model::sample::EventCounts;
@@ -60,7 +61,7 @@ pub(super) struct StoredPaused {
 
 #[derive(Deserialize)]
 struct StoredScheduler {
-    session: internal::Saved,
+    session: scheduler::session::Saved,
     stranded: Vec<Stranded>,
     blocked: Vec<TaskNumber>,
     drain: StoredDrain,

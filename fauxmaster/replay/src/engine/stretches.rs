@@ -38,13 +38,11 @@ pub trait Stretches {
     }
 
     /// Returns the size of a large task, if the first stretch does not stand for all tasks.
-    #[doc(hidden)]
     fn large_request(&self) -> Option<LargeRequest> {
         None
     }
 
     /// Does the same as [`Stretches::next`], and says what is known about later stretches.
-    #[doc(hidden)]
     fn next_known(&mut self, paused: Option<&mut Paused>) -> Option<KnownStretch<'_>> {
         Some(KnownStretch { stretch: self.next(paused)?, has_all_arrivals: false, failure: None })
     }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Cell, MachineId};
-use scheduler::internal::{Fleet, Market};
+use scheduler::provision::{Fleet, Market};
 use serde::{Deserialize, Serialize};
 
 use super::Setup;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scheduler::internal::SavedDispatch;
+use scheduler::dispatch::SavedDispatch;
 use scheduler::{PassOptions, Slot, Snapshot};
 use traces_model::events::TaskEventKind;
 use traces_model::history::TaskNumber;

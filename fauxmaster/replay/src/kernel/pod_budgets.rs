@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cell::internal::RecordedBudget;
+use cell::kube::recording::RecordedBudget;
 use cell::{Cell, TaskId};
 
 /// The pods that a budget selects.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use cell::{MachineId, TaskId};
-use scheduler::internal::{self, SavedSerial, SavedShared};
+use scheduler::dispatch::{SavedSerial, SavedShared};
 use scheduler::own::Event;
 use serde::{Deserialize, Serialize};
 use traces_model::history::{History, TaskNumber};
@@ -47,7 +47,7 @@ pub(crate) struct SavedTask {
 /// The session, and the order of the kernel's own queues. Tasks have their ids and numbers from before the pause here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedScheduler {
-    pub session: internal::Saved,
+    pub session: scheduler::session::Saved,
     pub stranded: Vec<Stranded>,
     /// The tasks that wait for other jobs, in the order of their arrival within each job.
     pub blocked: Vec<TaskNumber>,

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use cell::{Cell, JobId, TaskId};
 use scheduler::Snapshot;
-use scheduler::internal::{HOUR_S, Services, UsageHistory, Used};
+use scheduler::state::services::{HOUR_S, Services, UsageHistory, Used};
 use traces_model::history::History;
 use traces_model::keys::TaskKey;
 use traces_model::usage::Usage;

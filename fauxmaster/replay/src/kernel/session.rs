@@ -3,8 +3,8 @@
 use cell::queue::Account;
 use cell::{JobId, TaskId};
 use optimizer_search::budget::Budget;
-use scheduler::internal::{self, Additions};
 use scheduler::own::Hooks;
+use scheduler::policy::Additions;
 use scheduler::queue::{JobQueue, Ticket};
 use scheduler::{PassOptions, Session, Snapshot};
 use traces_model::history::{History, TaskNumber};
@@ -52,7 +52,7 @@ pub(super) fn begin<'a>(
 
     session.advance(setup.history.begin_us / 1000);
     let budget = Budget::Steps(setup.options.search_steps.unwrap_or(0));
-    optimizer_search::internal::add_search(&mut session, budget, setup.scenario.search_log.clone());
+    optimizer_search::stage::add_search(&mut session, budget, setup.scenario.search_log.clone());
     session
 }
 
@@ -97,8 +97,9 @@ fn accounts(history: &History) -> Vec<Account> {
 
 /// Returns the stages that a replay adds to those of its policy.
 fn additions(Setup { history, options, scenario, .. }: &Setup<'_>) -> Additions {
-    let convert = |DecisionTime { job_us, task_us }| internal::DecisionTime { job_us, task_us };
-    let schedulers = scenario.schedulers.map(|schedulers| internal::Schedulers {
+    let convert =
+        |DecisionTime { job_us, task_us }| scheduler::dispatch::DecisionTime { job_us, task_us };
+    let schedulers = scenario.schedulers.map(|schedulers| scheduler::dispatch::Schedulers {
         batch_count: schedulers.batch_count,
         times: [scenario.decision_time, schedulers.service_time.unwrap_or(scenario.decision_time)]
             .map(convert),

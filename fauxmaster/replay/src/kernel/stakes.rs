@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use cell::TaskId;
 use scheduler::Snapshot;
-use scheduler::internal::{Activity, Setback, Stake, Stakes};
+use scheduler::state::stakes::{Activity, Setback, Stake, Stakes};
 use traces_model::history::TaskNumber;
 
 use super::Setup;

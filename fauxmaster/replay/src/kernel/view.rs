@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use cell::{MachineId, TaskId};
-use scheduler::internal::{Clearing, JobKey, JobUse, MoveLimits, Size};
+use scheduler::maintain::{JobKey, JobUse, Size};
+use scheduler::migration::{Clearing, MoveLimits};
 use scheduler::own::{Move, Rental, Resize};
 use traces_model::history::TaskNumber;
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use cell::{Band, Cell, MachineId, Resources};
-use scheduler::internal::{JobClass, JobKey, JobUse, Work};
+use scheduler::dispatch::{JobClass, Work};
+use scheduler::maintain::{JobKey, JobUse};
 use serde::{Deserialize, Serialize};
 use traces_model::history::{ActEnd, TaskNumber};
 

@@ -10,7 +10,7 @@
 
 pub(crate) mod collectors;
 pub(crate) mod event;
-pub(crate) mod packing;
+pub mod packing;
 mod source;
 pub(crate) mod sparse_rows;
 mod summary;
@@ -57,7 +57,6 @@ enum Scope {
 
 impl Metric {
     /// Whether an idle cell moves the metric, so that it depends on when the replay ends. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_average_over_time(&self) -> bool {
         collectors::AVERAGES_OVER_TIME.iter().any(|keys| keys.contains(&self.key))
@@ -82,7 +81,6 @@ impl Metric {
 
 /// The unit of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Unit {
     /// Seconds.
     Seconds,
@@ -96,7 +94,6 @@ pub enum Unit {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(bound(deserialize = "'de: 'static"))]
 #[serde(untagged)]
-#[non_exhaustive]
 pub enum Value {
     /// One number for the cell.
     Cell {
@@ -157,7 +154,6 @@ struct Whole {
 
 /// One number of [`Metrics`]: a row of a long table.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Row<'a> {
     /// The metric.
     pub metric: &'static Metric,
@@ -225,7 +221,6 @@ impl Metrics {
     }
 
     /// Drops the metrics with other keys, to repeat the files of a version that lacked them. This is unstable.
-    #[doc(hidden)]
     pub fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
         METRICS
             .iter()
@@ -234,7 +229,6 @@ impl Metrics {
     }
 
     /// Does the same with the groups by width.
-    #[doc(hidden)]
     pub fn drop_widths(&mut self) {
         self.0.iter_mut().flatten().for_each(|it| it.by_width = None);
     }

@@ -19,7 +19,6 @@ fn each_resource<T>(value: impl Fn(usize) -> T) -> [T; 3] {
 
 /// How well a cell is packed, as shares from 0 to 1; `docs/reference/metrics.md` has the formulas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Packing {
     /// Stranded CPU over capacity.
     pub stranded_cpu: f64,
@@ -120,7 +119,6 @@ impl Terms {
 }
 
 /// How well a cell is packed at one moment, outside a replay. This is unstable.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct PackedCell {
     /// The shares of the whole cell.

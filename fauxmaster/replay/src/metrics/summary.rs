@@ -5,7 +5,6 @@ use serde::Serialize;
 /// Statistics of a distribution over jobs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, serde::Deserialize)]
 #[serde(bound(deserialize = "'de: 'static"))]
-#[non_exhaustive]
 pub struct Summary {
     /// Number of jobs.
     pub count: u64,

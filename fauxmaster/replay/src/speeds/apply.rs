@@ -32,7 +32,6 @@ impl Speeds {
     ///
     /// # Errors
     /// As [`Speeds::apply`].
-    #[doc(hidden)]
     pub fn apply_to(&self, history: &mut History) -> Result<Vec<Warning>, SpeedError> {
         let classes = Classes::new(history, Some(self));
         let mut warnings = self.compare_names(history, &classes)?;
@@ -49,7 +48,6 @@ impl Speeds {
     ///
     /// # Errors
     /// If the work is in steps, or a kind with speeds has none on that type.
-    #[doc(hidden)]
     pub fn measure_work_on(
         &self,
         machine_type: &str,

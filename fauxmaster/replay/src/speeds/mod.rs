@@ -46,7 +46,6 @@ impl fmt::Display for Speeds {
 
 /// A job on machines of a type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Place<'a> {
     /// The job's kind; empty if it has none.
     pub kind: &'a str,

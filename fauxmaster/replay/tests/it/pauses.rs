@@ -6,7 +6,7 @@ use std::time::Duration;
 use cell::live::estimate::Estimator;
 use proptest::prelude::*;
 use proptest::sample::select;
-use replay::internal::replay_with_baseline;
+use replay::engine::baseline::replay_with_baseline;
 use replay::{
     AfterEviction, Autoscaling, DecisionTime, LimitsRule, Options, Paused, Report, ScaleRule,
     Scenario, Schedulers, Start, Watch, Whole,
@@ -44,7 +44,9 @@ fn check(history: &History, (options, scenario): &(Options, Scenario), every_us:
         let ([mut work, mut copy], mut log) =
             ([Whole { history, pause_every_us }; 2], Log::default());
         let report = match options.autoscaling {
-            None => replay::internal::try_replay(&mut work, options, scenario, &mut log, paused),
+            None => replay::engine::stretches::try_replay(
+                &mut work, options, scenario, &mut log, paused,
+            ),
             Some(_) => replay_with_baseline(
                 [&mut work, &mut copy],
                 options,
@@ -157,7 +159,7 @@ fn a_pause_changes_no_decision_that_depends_on_past_usage() {
     let mut history =
         traces::history("generated:daily,scale=0.1", traces::ReadOptions::default(), until)
             .unwrap();
-    replay::internal::redeploy(&mut history, 86_400 * SECOND, 1).unwrap();
+    replay::redeploy::redeploy(&mut history, 86_400 * SECOND, 1).unwrap();
     let ratio = scheduler::UsageRatio { cpu_permille: 200, ram_permille: 500 };
     for name in ["shape-fit-2", "load-aware", "least-loss"] {
         let options = Options::new(Policy::by_name(name).unwrap(), Accounting::RightSized(ratio));
@@ -217,7 +219,7 @@ proptest! {
         let events_under = |speed| {
             let mut log = Log::default();
             let mut whole = Whole { history: &history, pause_every_us: None };
-            replay::internal::try_replay(&mut whole, &Options { speed, ..options.clone() }, &scenario, &mut log, None).unwrap();
+            replay::engine::stretches::try_replay(&mut whole, &Options { speed, ..options.clone() }, &scenario, &mut log, None).unwrap();
             log.events
         };
         let plain = Speed { equivalence: false, cache: false, index: false };

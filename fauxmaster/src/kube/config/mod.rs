@@ -27,11 +27,11 @@ use scheduler::kube::fit::{self, ResourceWeight};
 use scheduler::kube::profile::Backoff;
 use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
-use traces::internal::{input_path, note_input};
+use traces::input::{input_path, note_input};
 
 use fault::{Fault, Read, check_distinct, each, in_range};
 
-use crate::internal::policy_files;
+use crate::policy_files;
 
 pub(super) const API_VERSION: &str = "kubescheduler.config.k8s.io/v1";
 pub(super) const KIND: &str = "KubeSchedulerConfiguration";
@@ -238,7 +238,7 @@ fn first_document(text: &str) -> &str {
 }
 
 fn from_yaml<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
-    let options = serde_saphyr::options! { with_snippet: false };
+    let options = serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true };
     serde_saphyr::from_str_with_options(text, options).map_err(|error| {
         let said = error.without_snippet().render_with_formatter(&UserMessageFormatter);
         said.chars().map(|c| if c.is_control() { ' ' } else { c }).collect::<String>()
@@ -308,4 +308,12 @@ fn read_profile(given: schema::Profile, mut profile: Profile) -> Read<NamedProfi
         plugins::apply(plugins, &mut profile).map_err(|fault| fault.within("plugins"))?;
     }
     Ok(NamedProfile { scheduler_name, profile })
+}
+
+/// Does the same as [`policy_by_name`], for the released errors that hold an `UnknownPolicy`.
+///
+/// # Errors
+/// As that does.
+pub fn find_policy(name: &str) -> Result<Policy, scheduler::UnknownPolicy> {
+    policy_by_name(name).map_err(|error| scheduler::UnknownPolicy::because(format!("{error:#}")))
 }

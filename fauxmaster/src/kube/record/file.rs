@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, ensure};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use traces::internal::LineType;
+use traces::kube::LineType;
 
 const FLUSH_EVERY: Duration = Duration::from_secs(1);
 

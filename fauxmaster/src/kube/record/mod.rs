@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::bail;
 use kube_watch::{Change, Update};
 use serde_json::{Value, json};
-use traces::internal::{LineType, RECORDED_KINDS, RECORDING_VERSION, Redaction};
+use traces::kube::{LineType, RECORDED_KINDS, RECORDING_VERSION, Redaction};
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::file::{RecordingFile, timestamp};

@@ -1,7 +1,7 @@
 //! The options of `fauxmaster kube serve`, which Python shares. `running` starts the extender and shows what it does.
 
 #[cfg(feature = "kube-client")]
-pub(crate) mod running;
+pub mod running;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

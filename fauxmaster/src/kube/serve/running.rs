@@ -12,8 +12,8 @@ use kube_extender::{Decision, Extender, Options, Outcome, Plan, Report};
 use terminal::{counted, grouped};
 
 use super::ServeArgs;
-use crate::internal::policy_files::{self, Recoverable};
 use crate::kube::config::policy_by_name;
+use crate::policy_files::{self, Recoverable};
 
 /// How often the reports are collected.
 const TICK: Duration = Duration::from_millis(100);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use borgmaster_core::{LiveOccupancy, LivePass, TimeZones, evictions, next_times};
 use cell::borglet::{ExitCause, Incarnation, TaskKey};
-use cell::internal::ClosureChange;
+use cell::live::closure::ClosureChange;
 use cell::live::{
     Applied, Assignment, Change, Command, DeathCause, Done, Entry, ExtendedOp, MachineStep, Needs,
     Observation, Op, Outcome, Phase, Rejected, Request, Seen, State, Target, TaskStep, Timestamp,
@@ -13,7 +13,7 @@ use cell::live::{
 };
 use cell::spec::MachineSpec;
 use cell::{Host, JobKind, MachineId, TaskId};
-use scheduler::internal::PATIENCE_MS;
+use scheduler::loss::objective::PATIENCE_MS;
 use scheduler::{PassOptions, Speed};
 
 use super::ForkOptions;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use replay::records::AttemptRecord;
 use replay::what_if::job_id;
 use traces::events::TaskKey;
+use traces::events::{UsageStep, original_job};
 use traces::history::History;
-use traces::internal::{UsageStep, original_job};
 
 const WINDOW_US: u64 = 300_000_000;
 

@@ -20,7 +20,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use anyhow::{anyhow, ensure};
 use cell::{DomainKind, Spread};
 use clap::{Args, Command, FromArgMatches};
-use fauxmaster::internal::{Run, RunConfig};
+use fauxmaster::run::{Run, RunConfig};
 use fauxmaster::work::Work;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -132,7 +132,7 @@ impl Case {
         };
         let options = match run.prepare(&mut work, options) {
             Ok(options) => options,
-            Err(error) if error.is::<replay::internal::Failure>() => return Err(error),
+            Err(error) if error.is::<replay::failure::Failure>() => return Err(error),
             Err(_) => return Ok(false),
         };
 

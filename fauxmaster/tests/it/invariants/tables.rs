@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use anyhow::ensure;
-use fauxmaster::internal::Run;
+use fauxmaster::run::Run;
 use replay::records::{AttemptRecord, FinalState, JobRecord, RentalRecord, TaskRecord};
 use replay::{Point, Report, Watch};
 use traces::history::History;

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 
 use serde_json::{Value, json};
 use traces::history::{ActEnd, Arrival, DecisionKind, History};
-use traces::internal::{RECORDED_KINDS, Redaction};
+use traces::kube::{RECORDED_KINDS, Redaction};
 
 use super::rules::random_script;
 use super::{File, POLICIES, Script, on, patched, pod, replay};

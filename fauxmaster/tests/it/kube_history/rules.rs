@@ -196,7 +196,7 @@ fn pauses_change_nothing() {
             traces::history(file.path(), Default::default(), Default::default()).unwrap();
         let mut scenario = replay::Scenario::default();
         if seed % 2 == 1 {
-            traces::internal::rent_from_pools(&mut history).unwrap();
+            traces::kube::rent_from_pools(&mut history).unwrap();
             scenario.autoscaler = Some(scheduler::ClusterAutoscaler::Consolidating);
         }
         for policy in ["kube-default", "borg-hybrid"] {
@@ -210,9 +210,15 @@ fn pauses_change_nothing() {
             let metrics = |pause_every_us| {
                 let whole = &mut replay::Whole { history: &history, pause_every_us };
                 json!(
-                    replay::internal::try_replay(whole, &options, &scenario, &mut (), None)
-                        .unwrap()
-                        .metrics
+                    replay::engine::stretches::try_replay(
+                        whole,
+                        &options,
+                        &scenario,
+                        &mut (),
+                        None
+                    )
+                    .unwrap()
+                    .metrics
                 )
             };
             assert_eq!(metrics(None), metrics(Some(37_000_000)), "{policy}, seed {seed}");

@@ -1,7 +1,7 @@
 //! Something that the model does not know affects only its own pod, in dumps and in recordings.
 
 use serde_json::{Value, json};
-use traces::internal::{Offering, RECORDED_KINDS, Redaction};
+use traces::kube::{Offering, RECORDED_KINDS, Redaction};
 
 use super::{File, HOST, POLICIES, REQUIRED, Script, budget, node, on, patched, pod};
 use crate::program::{is_refused, run};

@@ -8,14 +8,14 @@ mod program;
 use std::path::Path;
 
 use clap::FromArgMatches;
-use fauxmaster::internal::{Run, RunConfig};
 use fauxmaster::measure::Command;
+use fauxmaster::run::{Run, RunConfig};
 use fauxmaster::work::Work;
 use proptest::prelude::*;
 use replay::records::{AttemptRecord, JobRecord, TaskRecord};
 use replay::{Paused, Watch, offered_load};
 use traces::history::History;
-use traces::internal::Sizes;
+use traces::stream::Sizes;
 
 use self::drawn::Dice;
 

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use traces::internal::Sizes;
+use traces::stream::Sizes;
 
 use super::drawn::Dice;
 use super::{assert_same, replay, resolve};

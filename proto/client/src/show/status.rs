@@ -1,6 +1,7 @@
 //! States of jobs, tasks and machines in words.
 
-use cell::internal::{Closure, CordonStatus};
+use cell::live::closure::Closure;
+use cell::live::cordon::CordonStatus;
 use cell::live::view::{JobStatus, MachineStatus, PhaseCounts, PhaseKind, Room, TaskStatus, Why};
 use cell::live::{Health, JobEnd, Timestamp};
 

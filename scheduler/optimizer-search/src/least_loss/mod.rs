@@ -9,7 +9,7 @@
 //! - `trials`: the changes that the search tries.
 //! - `session`: corrects a pass of a replay's scheduler.
 
-pub(crate) mod moment;
+pub mod moment;
 mod plan;
 mod session;
 mod trials;

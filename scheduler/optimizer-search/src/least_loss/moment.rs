@@ -17,7 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{JobId, JobKind, Priority, TaskId};
 use scheduler::Snapshot;
-use scheduler::internal::{Demand, Loss, Objective, Space, demand_of, machine_limit, stake_of};
+use scheduler::loss::objective::{Loss, Objective, stake_of};
+use scheduler::loss::space::{Space, demand_of};
+use scheduler::state::rule_summary::machine_limit;
+use scheduler::state::snapshot::Demand;
 
 use crate::room::fits;
 use crate::state::State;

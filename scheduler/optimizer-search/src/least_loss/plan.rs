@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use cell::{JobId, Priority};
 use scheduler::Placement;
-use scheduler::internal::{Loss, Space};
+use scheduler::loss::objective::Loss;
+use scheduler::loss::space::Space;
 
 use super::moment::{Decided, Moment};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{JobId, TaskId};
-use scheduler::internal::Correction;
+use scheduler::session::Correction;
 use scheduler::{Assignment, Placement, Session, Step};
 
 use super::moment::Decided;

@@ -9,7 +9,8 @@
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use scheduler::internal::{Candidate, Loss, cheapest};
+use scheduler::loss::cover::{Candidate, cheapest};
+use scheduler::loss::objective::Loss;
 use scheduler::{Placement, mix};
 
 use super::moment::{Kind, Moment, Waiter};

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use cell::Cell;
 use cell::spec::CellBuilder;
 use rand::RngExt;
-use scheduler::internal::{Activity, Setback, Stake, Stakes, stake_of};
+use scheduler::loss::objective::stake_of;
+use scheduler::state::stakes::{Activity, Setback, Stake, Stakes};
 use scheduler::{Accounting, Draft, Policy, Slot, Speed, Step};
 use serde_json::{from_value, json};
 
@@ -157,7 +158,7 @@ impl Stakes for DrawnStakes {
 
 /// Returns the loss of the production tasks that a plan leaves waiting, and all other loss.
 fn losses(start: &Snapshot<'_>, tasks: &[TaskId], plan: &[Assignment]) -> [f64; 2] {
-    let objective = scheduler::internal::Objective::new(start, true);
+    let objective = scheduler::loss::objective::Objective::new(start, true);
     let end = checked(start, tasks, plan).1;
     let (production, others): (Vec<TaskId>, Vec<TaskId>) = tasks
         .iter()

@@ -8,12 +8,10 @@ use super::{JobQueue, Queued};
 
 impl JobQueue {
     /// Most reservations that a pass of the master makes, so that no job holds the others up. It is Slurm's default.
-    #[doc(hidden)]
     pub const LIVE_RESERVATION_COUNT_MAX: usize = 500;
 
     /// Time that a task without a limit takes in the master's plans: a century. It then ends after all others, so the job
     /// at the head still gets a reservation, and no such task is backfilled onto that.
-    #[doc(hidden)]
     pub const LIVE_ENDLESS_MS: u64 = 100 * 365 * 86_400_000;
 
     /// Plans as the master does, and keeps each victim out of its queue until [`JobQueue::set_stopping`] lets it in.

@@ -15,8 +15,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::{BudgetRule, PodCount};
 use cell::kube::DisruptionBudget;
+use cell::kube::recording::{BudgetRule, PodCount};
 
 use crate::budget::{Budget, Protection};
 use crate::dump::{Controller, LivePod, Shape};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::{Eviction, JobRetries};
+use cell::kube::eviction::{Eviction, JobRetries};
 use cell::kube::{Affinity, Amounts, Pod, Selector, SpreadConstraint, UnsatisfiableAction};
 use traces_model::error::quoted;
 

@@ -24,7 +24,7 @@ mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::DrainedNode;
+use cell::kube::eviction::DrainedNode;
 use cell::kube::{
     Labels, NODE_NAME_FIELD, NodeTerm, Objects, Pod, Requirement, Selector, Toleration,
     TolerationOperator,

@@ -1,7 +1,7 @@
 //! Lists the controllers whose replicas keep running, for the advice on drains and node types.
 
 use cell::JobId;
-use cell::internal::{ReplicatedService, RollingUpdate, RolloutPace};
+use cell::kube::service::{ReplicatedService, RollingUpdate, RolloutPace};
 use cell::kube::{LiveSpec, Pod, Volume};
 
 use super::Assembly;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::Eviction;
+use cell::kube::eviction::Eviction;
 use cell::kube::{Node, Objects};
 use cell::{Cell, MachineId, TaskId};
 

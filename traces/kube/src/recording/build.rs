@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::{RecordedSpec, Recording};
+use cell::kube::recording::{RecordedSpec, Recording};
 use cell::kube::{Labels, LivePod, LiveSpec, NODE_NAME_FIELD, Objects, Selector, Volume};
 use cell::{Cell, Host, Job, JobId, Priority, Resources, Task, TaskId, TaskState, UserId};
 use traces_model::error::TraceError;

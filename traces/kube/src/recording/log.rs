@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::RecordedBudget;
+use cell::kube::recording::RecordedBudget;
 use cell::kube::{DisruptionBudget, Labels, Node, Volume};
 use jiff::Timestamp;
 use traces_model::error::TraceError;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use cell::MachineId;
-use cell::internal::RecordedNode;
+use cell::kube::recording::RecordedNode;
 use cell::kube::{HOSTNAME, Node, TaintEffect, Volume};
 use traces_model::history::{Outside, What};
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use cell::internal::{RecordedNode, Recording};
+use cell::kube::recording::{RecordedNode, Recording};
 use cell::kube::{Amounts, Node, Objects};
 use cell::{Host, Machine, MachineId, TaskState};
 use traces_model::catalogue::{self, Listed};

@@ -46,7 +46,6 @@ impl Happened {
     }
 
     /// Whether this is part of the state at the beginning. A history may also begin at time 0, with an arrival.
-    #[doc(hidden)]
     pub fn is_initial(&self, history: &History) -> bool {
         let is_there = history.lives[self.task as usize].arrival == Arrival::AtBeginning;
         self.time_us == 0 && (history.begin_us > 0 || is_there)

@@ -52,10 +52,8 @@ pub enum MachineEventKind {
 
 /// A row of `machine_events`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MachineEvent {
     /// The row in its file.
-    #[doc(hidden)]
     pub place: Place,
     /// The time.
     pub time: TimeUs,
@@ -71,7 +69,6 @@ pub struct MachineEvent {
 
 impl MachineEvent {
     /// Makes an event that is no row of a file.
-    #[doc(hidden)]
     pub fn new(
         time: TimeUs,
         machine: u64,
@@ -109,10 +106,8 @@ pub enum TaskEventKind {
 /// A row of `task_events`. The scheduling class is checked but not kept: it tells how
 /// latency-sensitive a task is on its machine, which nothing here uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TaskEvent {
     /// The row in its file.
-    #[doc(hidden)]
     pub place: Place,
     /// The time.
     pub time: TimeUs,
@@ -138,7 +133,6 @@ pub struct TaskEvent {
 
 impl TaskEvent {
     /// Makes an event of the lowest priority, without a machine, a user or a request.
-    #[doc(hidden)]
     #[inline]
     pub fn new(place: Place, time: TimeUs, task: TaskKey, kind: TaskEventKind) -> Self {
         Self {
@@ -157,7 +151,6 @@ impl TaskEvent {
     }
 
     /// Makes an event of the trace of 2019, whose priorities have our scale.
-    #[doc(hidden)]
     pub fn of_2019(
         time: TimeUs,
         task: TaskKey,
@@ -183,7 +176,6 @@ impl TaskEvent {
     }
 
     /// Returns the priority on our scale.
-    #[doc(hidden)]
     pub fn our_priority(&self) -> Priority {
         self.exact_priority.unwrap_or_else(|| scale::priority(self.priority))
     }

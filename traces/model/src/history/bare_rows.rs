@@ -12,14 +12,12 @@ use crate::history::History;
 
 impl History {
     /// Returns the ranges of machines that lack their attributes, ascending. The row before a range has them. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn bare_rows(&self) -> &[Range<usize>] {
         &self.log.bare_rows
     }
 
     /// Returns a machine with the attributes, the type and the terms of this one. Only its name may differ. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn machine_model(&self, machine: MachineId) -> &Machine {
         let row = machine.index();
@@ -31,13 +29,11 @@ impl History {
     }
 
     /// Iterates over the machines that are not bare. These have all the types and terms of the cell. This is unstable.
-    #[doc(hidden)]
     pub fn machine_models(&self) -> impl Iterator<Item = &Machine> {
         self.complete_rows().map(|row| &self.cell.machines[row])
     }
 
     /// Gives each bare machine its attributes. This is unstable.
-    #[doc(hidden)]
     pub fn complete_machines(&mut self) {
         for rows in std::mem::take(&mut self.log.bare_rows).iter() {
             let attributes = self.cell.machines[rows.start - 1].attributes.clone();
@@ -48,7 +44,6 @@ impl History {
     }
 
     /// Iterates over the rows of the machines that are not bare.
-    #[doc(hidden)]
     pub fn complete_rows(&self) -> impl Iterator<Item = usize> {
         let starts = std::iter::once(0).chain(self.bare_rows().iter().map(|rows| rows.end));
         let ends = self.bare_rows().iter().map(|rows| rows.start).chain([self.cell.machines.len()]);
@@ -56,7 +51,6 @@ impl History {
     }
 
     /// Whether the workload itself can depend on the attributes of machines.
-    #[doc(hidden)]
     pub fn needs_attributes(&self) -> bool {
         self.generator.is_some()
             || self.cell.kube.is_some()

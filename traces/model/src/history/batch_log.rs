@@ -19,7 +19,6 @@ use crate::usage::curves::TaskRange;
 ///
 /// The workload of `--events` stores it, so a new field needs a default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BatchLog {
     /// When jobs started, by ascending id. Whatever changes the load empties it.
     pub starts: Arc<[Start]>,
@@ -34,7 +33,6 @@ pub struct BatchLog {
     pub terms: Arc<BTreeMap<u64, JobTerms>>,
     /// The time and the task of each recorded eviction that cost work, ascending, with that work. No act contains it.
     #[serde(default)]
-    #[doc(hidden)]
     pub losses: Arc<[(u64, TaskKey, u64)]>,
     /// Whether jobs arrive when they were submitted, also those that then waited for others.
     #[serde(default)]
@@ -50,35 +48,27 @@ pub struct BatchLog {
     pub origin_us: u64,
     /// The ids of the jobs that the trace calls services.
     #[serde(default)]
-    #[doc(hidden)]
     pub services: Arc<BTreeSet<u64>>,
     /// The rows of a job table that belong to services, if the table has ids.
     #[serde(default)]
-    #[doc(hidden)]
     pub service_rows: Arc<[ServiceRow]>,
     /// The rows of a job table whose tasks the reader has divided among machines, by their first task.
     #[serde(default)]
-    #[doc(hidden)]
     pub divided_rows: Arc<[DividedRow]>,
     /// The pods of a recording that replaced a victim, and so are the victim's task. They are sorted by task, then by time.
     #[serde(default)]
-    #[doc(hidden)]
     pub replacement_pods: Arc<[ReplacementPod]>,
     /// The starts that say when jobs' usage was measured, by ascending id, unless `starts` do. They need not make a schedule,
     /// and a wait counts from when the job would have started if nobody had waited.
     #[serde(default)]
-    #[doc(hidden)]
     pub loose_starts: Arc<[Start]>,
     /// The same for the pods of a recording that end by themselves, by ascending task.
     #[serde(default)]
-    #[doc(hidden)]
     pub pod_starts: Arc<[PodStart]>,
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
-    #[doc(hidden)]
     pub bare_rows: Arc<[Range<usize>]>,
     /// The extra columns of a job table. A history that is written to a file has none. This is unstable.
-    #[doc(hidden)]
     #[serde(skip)]
     pub extra_columns: Arc<ExtraColumns>,
 }
@@ -125,7 +115,6 @@ pub struct PodStart {
 
 /// How a job of a live cell queues.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct JobTerms {
     /// Whether its tasks form a gang.
     pub is_gang: bool,
@@ -139,7 +128,6 @@ pub struct JobTerms {
 
 /// The recorded start of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Start {
     /// The job's id.
     pub job: u64,
@@ -151,7 +139,6 @@ pub struct Start {
 
 impl Start {
     /// Makes the start of a job at `at_us`, after it has waited for `waited_us`.
-    #[doc(hidden)]
     #[must_use]
     pub const fn new(job: u64, at_us: u64, waited_us: u64) -> Self {
         Self { job, at_us, waited_us }
@@ -166,7 +153,6 @@ impl BatchLog {
     }
 
     /// Returns the recorded start of a task, even if the starts make no schedule.
-    #[doc(hidden)]
     #[must_use]
     pub fn any_start_of(&self, task: TaskKey) -> Option<&Start> {
         if let Ok(position) = self.pod_starts.binary_search_by_key(&task, |pod| pod.task) {
@@ -179,7 +165,6 @@ impl BatchLog {
     }
 
     /// Gives up the recorded schedule, while a trace is read.
-    #[doc(hidden)]
     pub fn loosen_starts(&mut self) {
         let starts = std::mem::take(&mut self.starts);
         if self.loose_starts.is_empty() {
@@ -188,7 +173,6 @@ impl BatchLog {
     }
 
     /// Returns the row of a task that is a part of a divided one.
-    #[doc(hidden)]
     #[must_use]
     pub fn divided_row_of(&self, task: TaskKey) -> Option<&DividedRow> {
         let next = self.divided_rows.partition_point(|row| row.tasks.first <= task);
@@ -196,7 +180,6 @@ impl BatchLog {
     }
 
     /// Iterates over the names of a task's later pods.
-    #[doc(hidden)]
     pub fn replacement_pods_of(&self, task: TaskKey) -> impl Iterator<Item = &str> {
         let first = self.replacement_pods.partition_point(|pod| pod.task < task);
         let own = self.replacement_pods[first..].iter().take_while(move |pod| pod.task == task);
@@ -211,7 +194,6 @@ impl BatchLog {
     }
 
     /// Whether a stored one is as a reader makes it.
-    #[doc(hidden)]
     pub fn is_sound(&self) -> bool {
         let is_in_range = |it: &Arc<SlurmSettings>| {
             let times = [it.age_ms_max, it.half_life_ms, it.window_ms];
@@ -234,7 +216,6 @@ impl BatchLog {
 
     /// Takes the starts of a log with so many jobs that ran, unless it lacks those of more than a tenth. Our choice.
     /// Returns what to tell the user if it has some and lacks others.
-    #[doc(hidden)]
     pub fn set_starts(&mut self, mut starts: Vec<Start>, ran_count: usize) -> Option<Note> {
         let (count, is_enough) = (starts.len(), starts.len() * 10 >= ran_count * 9);
         starts.sort_unstable_by_key(|it| it.job);
@@ -282,7 +263,6 @@ impl History {
 
     /// Whether the tasks of a job are replicas of a service: the trace says so, or they are among several production tasks
     /// that are neither a gang nor pinned. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_service(&self, id: JobId) -> bool {
         let job = self.cell.job(id);
@@ -300,7 +280,6 @@ impl History {
     }
 
     /// Makes a job of each task that is in no gang, for schedulers that take every job for one. This is unstable.
-    #[doc(hidden)]
     pub fn split_beside_gangs(&mut self) {
         let terms = Arc::clone(&self.log.terms);
         if self.gangs && !terms.is_empty() {

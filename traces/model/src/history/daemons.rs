@@ -22,7 +22,6 @@ pub struct Daemon {
 }
 
 impl History {
-    #[doc(hidden)]
     pub fn daemons(&self) -> Vec<Daemon> {
         let mut all = BTreeMap::new();
         for (number, (id, _, task)) in (0..).zip(self.cell.tasks()) {
@@ -51,7 +50,6 @@ impl History {
     }
 
     /// Replaces all daemons. The history has its new rows already.
-    #[doc(hidden)]
     pub fn set_daemons(&mut self, mut daemons: Vec<Daemon>) {
         let mut is_kept: Vec<bool> =
             self.cell.tasks().map(|(_, job, _)| !job.tied_to_machines).collect();

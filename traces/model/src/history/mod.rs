@@ -264,7 +264,6 @@ pub struct Family {
 
 impl History {
     /// Makes a history of a cell in which nothing happens. A reader then fills in the other fields.
-    #[doc(hidden)]
     #[must_use]
     pub fn new(source: &str, cell: Cell) -> Self {
         Self {
@@ -296,20 +295,17 @@ impl History {
     }
 
     /// Returns the report on the trace with the values of its notes.
-    #[doc(hidden)]
     #[must_use]
     pub fn extended_doctor(&self) -> ExtendedDoctor {
         ExtendedDoctor::new(self.doctor.clone(), self.notes.clone())
     }
 
     /// Replaces the report on the trace.
-    #[doc(hidden)]
     pub fn set_doctor(&mut self, extended: ExtendedDoctor) {
         (self.doctor, self.notes) = (extended.doctor, extended.notes);
     }
 
     /// Adds to the report on the trace.
-    #[doc(hidden)]
     pub fn examine(&mut self, add: impl FnOnce(&mut Examiner)) {
         let mut examiner = Examiner::of(self.extended_doctor());
         add(&mut examiner);
@@ -317,7 +313,6 @@ impl History {
     }
 
     /// Returns the number of each job's first task.
-    #[doc(hidden)]
     #[must_use]
     pub fn first_numbers(&self) -> &[TaskNumber] {
         &self.first_numbers
@@ -367,7 +362,6 @@ impl History {
     }
 
     /// Makes a job of the cell of each task of some jobs of the trace. Beside gangs, the scheduler takes every job for one.
-    #[doc(hidden)]
     pub fn split_jobs(&mut self, is_split: impl Fn(u64) -> bool) {
         let jobs = self.cell.jobs.iter().zip(&self.first_numbers).flat_map(|(job, &first)| {
             let size =

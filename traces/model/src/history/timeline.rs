@@ -129,13 +129,11 @@ impl History {
     }
 
     /// Returns when each task arrives if nobody waits; `u64::MAX` if it never does.
-    #[doc(hidden)]
     pub fn arrivals_us(&self) -> Vec<u64> {
         Timeline::of(self).arrives_us
     }
 
     /// Returns when each task arrives and ends if nobody waits; `u64::MAX` for never. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn unhindered_us(&self) -> Vec<(u64, u64)> {
         let Timeline { arrives_us, ends_us, .. } = Timeline::of(self);
@@ -143,13 +141,11 @@ impl History {
     }
 
     /// Returns when the last finite task ends if nobody waits.
-    #[doc(hidden)]
     pub fn last_end_us(&self) -> u64 {
         Timeline::of(self).ends_us.into_iter().filter(|&us| us < 1 << 53).max().unwrap_or(0)
     }
 
     /// Returns the first time at which the demand for the scarcest resource is highest, if nobody waits.
-    #[doc(hidden)]
     pub fn peak_us(&self) -> u64 {
         let Timeline { arrives_us, ends_us, .. } = Timeline::of(self);
         let mut changes: Vec<(u64, bool, [u64; 3])> = Vec::new();
@@ -179,7 +175,6 @@ impl History {
     }
 
     /// Returns the machines at a time, and as waiting tasks those that run then if nobody waits.
-    #[doc(hidden)]
     pub fn moment(mut self, time_us: u64) -> Cell {
         let timeline = Timeline::of(&self);
         let mut is_kept = vec![false; self.lives.len()];
@@ -199,7 +194,6 @@ impl History {
     }
 
     /// Lets tasks arrive and be killed at the times at which their parents would do that if nobody waited.
-    #[doc(hidden)]
     pub fn open_loop(&mut self) {
         let timeline = Timeline::of(self);
         for ((task, life), time_us) in (0..).zip(&mut self.lives).zip(timeline.arrives_us) {
@@ -218,7 +212,6 @@ impl History {
     }
 
     /// Lets children arrive and be killed by these recorded events, and not by their parents.
-    #[doc(hidden)]
     pub fn forget_parents(&mut self, of_children: Vec<Outside>) {
         for life in &mut self.lives {
             life.parent_in = None;
@@ -234,7 +227,6 @@ impl History {
     }
 
     /// Ends the history at a time, which may be after its last event.
-    #[doc(hidden)]
     pub fn end_at(&mut self, end_us: u64) {
         self.outside.retain(|it| it.time_us <= end_us);
         self.end_us = end_us;
@@ -242,7 +234,6 @@ impl History {
 
     /// Begins the history at a later time. Tasks that would run then if nobody had waited are there at the beginning,
     /// without machines, and have only the rest of their work to do.
-    #[doc(hidden)]
     pub fn begin_at(&mut self, from_us: u64) {
         self.begin_and_renumber(from_us);
     }
@@ -365,7 +356,6 @@ impl History {
     }
 
     /// Keeps some tasks, and what concerns them. One whose parent goes never arrives. Returns the new numbers.
-    #[doc(hidden)]
     pub fn retain_tasks(&mut self, is_kept: &[bool]) -> Vec<Option<TaskNumber>> {
         let mut numbers = 0..;
         let numbers: Vec<Option<TaskNumber>> =

@@ -29,15 +29,12 @@ pub struct Usage {
     windows: BTreeMap<u64, Vec<(TaskKey, [u32; 2])>>,
     /// The mean of each task over its windows.
     means: BTreeMap<TaskKey, [u32; 2]>,
-    #[doc(hidden)]
     pub fragments: Fragments,
     /// The usage of a workload that has curves instead of windows.
     #[serde(default)]
-    #[doc(hidden)]
     pub curves: Curves,
     /// When the batch tasks that have curves started, by ascending task.
     #[serde(skip)]
-    #[doc(hidden)]
     pub starts: Vec<RecordedStart>,
     /// The windows as curves, once a replay has asked for them.
     #[serde(skip)]
@@ -45,7 +42,6 @@ pub struct Usage {
 }
 
 /// The recorded start of a batch task, which also holds for the later tasks of its job that have none. This is unstable.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RecordedStart {
     pub task: TaskKey,
@@ -108,20 +104,17 @@ pub(crate) type Fragments = BTreeMap<u64, Vec<(u64, u64)>>;
 
 impl Usage {
     /// Takes the milli-CPU and bytes that tasks used, by the numbers of the windows.
-    #[doc(hidden)]
     pub fn of_windows(rows: impl Iterator<Item = (u64, TaskKey, [u64; 2])>) -> Self {
         Self::of_parts(rows.map(|(window, task, used)| (window, task, parts_of(used))))
     }
 
     /// Returns what [`Usage::of_parts`] takes.
-    #[doc(hidden)]
     pub fn parts(&self) -> impl Iterator<Item = (u64, TaskKey, [u32; 2])> {
         self.windows
             .iter()
             .flat_map(|(&window, tasks)| tasks.iter().map(move |it| (window, it.0, it.1)))
     }
 
-    #[doc(hidden)]
     pub fn of_parts(rows: impl Iterator<Item = (u64, TaskKey, [u32; 2])>) -> Self {
         let mut usage = Self::default();
         rows.for_each(|(window, task, used)| {
@@ -132,7 +125,6 @@ impl Usage {
     }
 
     /// Takes all windows of a table, each with its rows [merged](merge_rows).
-    #[doc(hidden)]
     pub fn of_merged(windows: BTreeMap<u64, Vec<UsageRow>>) -> Self {
         let mut sums: BTreeMap<TaskKey, Sums> = BTreeMap::new();
         for &(task, used) in windows.values().flatten() {
@@ -142,7 +134,6 @@ impl Usage {
     }
 
     /// Takes some windows of a table, and the means of some tasks over all of it. It answers for those tasks in those windows.
-    #[doc(hidden)]
     pub fn of_some(
         windows: BTreeMap<u64, Vec<UsageRow>>,
         means: BTreeMap<TaskKey, [u32; 2]>,
@@ -150,17 +141,14 @@ impl Usage {
         Self { windows, means, ..Self::default() }
     }
 
-    #[doc(hidden)]
     pub fn with_fragments(self, fragments: Fragments) -> Self {
         Self { fragments, ..self }
     }
 
-    #[doc(hidden)]
     pub fn of_curves(curves: Curves) -> Self {
         Self { curves: curves.sorted(), ..Self::default() }
     }
 
-    #[doc(hidden)]
     pub fn with_starts(self, mut starts: Vec<RecordedStart>) -> Self {
         starts.sort_unstable();
         starts.shrink_to_fit();
@@ -168,7 +156,6 @@ impl Usage {
     }
 
     /// Returns the time at which a batch task's curve describes its start; `None` for other tasks. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn recorded_start_us(&self, task: TaskKey) -> Option<u64> {
         let next = self.starts.partition_point(|start| start.task <= task);
@@ -177,14 +164,12 @@ impl Usage {
     }
 
     /// Whether the usage was given as curves, and not as a trace's own table of windows. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_curves(&self) -> bool {
         !self.curves.is_empty()
     }
 
     /// Returns the usage of a task by ascending time, which is empty if the task has no rows. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn curve(&self, task: TaskKey) -> Curve<'_> {
         if self.has_curves() {
@@ -195,7 +180,6 @@ impl Usage {
 
     /// Returns the time of the first measurement in a curve. A curve of windows begins earlier, with the task's mean.
     /// This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn measured_from_us(&self, task: TaskKey) -> TimeUs {
         let is_in_first_window = self
@@ -270,7 +254,6 @@ impl Usage {
 
     /// Returns the mean milli-CPU and the peak bytes of a task's curve in a window that may begin at any time. This is
     /// unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_window_from(&self, task: TaskKey, from_us: TimeUs) -> Option<[u64; 2]> {
         let window = summarize(self.curves.of(task), from_us, from_us.saturating_add(WINDOW_US))?;

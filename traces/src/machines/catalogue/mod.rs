@@ -52,7 +52,6 @@ impl Catalogue {
     ///
     /// # Errors
     /// As [`Catalogue::read`].
-    #[doc(hidden)]
     pub fn read_with(path: &str, options: &TableOptions) -> Result<Self, TraceError> {
         let file = InputFile::read(&input::path(path))?;
         let mut examiner = Examiner::new(options.read);
@@ -64,7 +63,6 @@ impl Catalogue {
     }
 
     /// Warns of a cell's jobs that miss a type only because a GB is less than a GiB. This is unstable.
-    #[doc(hidden)]
     #[must_use]
     pub fn size_warning(&self, cell: &Cell) -> Option<Note> {
         let machines = self.types.iter().map(|listed| &listed.machine);

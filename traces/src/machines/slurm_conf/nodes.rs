@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cell::internal::expand_host_list;
+use cell::host_list::expand_host_list;
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::error::TraceError;
 use traces_model::place::Place;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cell::container::{ContainerSpec, Control, HealthSpec, IoSpec, PackageSpec, SecretSpec};
-use cell::internal::{ScriptOn, ScriptSpec};
 use cell::live::State;
 use cell::quantity::Scalar;
 use cell::queue::Rack;
+use cell::spec::script::{ScriptOn, ScriptSpec};
 use cell::spec::{
     Auto, AutoRules, ConstraintSpec, ExtendedRun, GpuSpec, JobSpec, LimitSpec, OperatorSpec,
     RestartPolicy, RunSpec, ScaleSpec, ScheduleSpec, ServiceSpec, SpreadSpec, TaskSpec, UseTarget,

@@ -10,7 +10,7 @@ mod room;
 use std::collections::BTreeSet;
 
 use cell::borglet::TaskKey;
-use cell::internal::ScriptRun;
+use cell::live::script::ScriptRun;
 use cell::live::{
     Amounts, ExtendedOp, KnownSpecs, Op, Quota, RULES_NEWEST, ReleaseStep, Settings, State,
 };

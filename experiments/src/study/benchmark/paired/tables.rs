@@ -1,6 +1,6 @@
 //! The tables for people.
 
-use fauxmaster::internal::Units;
+use fauxmaster::units::Units;
 use replay::metrics::Unit;
 
 use super::answers::{Answers, Measure, SAFETY_MEASURES};

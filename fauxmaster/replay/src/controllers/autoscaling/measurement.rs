@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use cell::Band;
-use scheduler::internal::{JobKey, JobKind, JobUse, TaskUse};
+use scheduler::maintain::{JobKey, JobKind, JobUse, TaskUse};
 use traces_model::history::TaskNumber;
 
 use crate::kernel::Kernel;

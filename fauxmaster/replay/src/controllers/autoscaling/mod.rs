@@ -4,7 +4,7 @@ mod measurement;
 
 use std::collections::BTreeMap;
 
-use scheduler::internal::{JobKey, JobUse};
+use scheduler::maintain::{JobKey, JobUse};
 
 use super::reclamation::Review;
 use super::{Action, Controller, Saved, Wake};

@@ -1,7 +1,7 @@
 //! What happens to a rented machine by itself: its boot ends, its replacement is ready, or the spot market takes it away.
 
 use cell::MachineId;
-use scheduler::internal::{Lease, MACHINE_LIFETIME_US};
+use scheduler::provision::{Lease, MACHINE_LIFETIME_US};
 
 use super::{Provisioning, returns};
 use crate::draw::Draw;

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use cell::MachineId;
 use scheduler::ClusterAutoscaler;
-use scheduler::internal::{self, Binding, Fleet, Outlook, Proposal, Situation, WaitingTask};
+use scheduler::provision::{Binding, Fleet, Outlook, Proposal, Situation, WaitingTask};
 use serde::{Deserialize, Serialize};
 use traces_model::history::TaskNumber;
 use warnings::Warning;
@@ -405,9 +405,9 @@ impl Provisioning {
             }
             Proposal::Return { rows, cause } => {
                 let cause = match cause {
-                    internal::ReturnCause::Empty => ReturnCause::Empty,
-                    internal::ReturnCause::Underused => ReturnCause::Underused,
-                    internal::ReturnCause::Expired => ReturnCause::Expired,
+                    scheduler::provision::ReturnCause::Empty => ReturnCause::Empty,
+                    scheduler::provision::ReturnCause::Underused => ReturnCause::Underused,
+                    scheduler::provision::ReturnCause::Expired => ReturnCause::Expired,
                 };
                 if cause == ReturnCause::Expired {
                     self.state.churn.reset();

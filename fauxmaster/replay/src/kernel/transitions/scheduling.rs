@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use cell::{MachineId, TaskId};
 use scheduler::Step;
-use scheduler::internal::{Arrival, Dispatched};
+use scheduler::dispatch::{Arrival, Dispatched};
 use scheduler::queue::Ticket;
 use traces_model::events::TaskEventKind;
 use traces_model::history::{DecisionKind, TaskNumber};

@@ -2,7 +2,7 @@
 //!
 //! Source: Omega (EuroSys '13) §4.
 
-use scheduler::internal::{self, JobClass};
+use scheduler::dispatch::JobClass;
 use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, Metric, Scope, Source, Unit, Value, cell};
@@ -88,20 +88,22 @@ impl Collector for Schedulers {
         let Event::Scheduler(class, work) = *event else { return };
         let sums = &mut self.0[class as usize];
         match work {
-            internal::Work::Waited { arrived_us, is_attempted } if arrived_us >= warm_us => {
+            scheduler::dispatch::Work::Waited { arrived_us, is_attempted }
+                if arrived_us >= warm_us =>
+            {
                 sums.job_count += 1;
                 sums.wait_us += now_us - arrived_us;
                 sums.unattempted_count += u64::from(!is_attempted);
             }
-            internal::Work::Busy { from_us, until_us } => {
+            scheduler::dispatch::Work::Busy { from_us, until_us } => {
                 sums.busy_us += until_us.saturating_sub(from_us.max(warm_us));
             }
-            internal::Work::Committed { has_claims, has_conflict, is_abandoned } => {
+            scheduler::dispatch::Work::Committed { has_claims, has_conflict, is_abandoned } => {
                 sums.conflict_count += u64::from(has_conflict);
                 sums.success_count += u64::from(has_claims && !has_conflict);
                 sums.abandoned_count += u64::from(is_abandoned);
             }
-            internal::Work::Waited { .. } => {}
+            scheduler::dispatch::Work::Waited { .. } => {}
         }
     }
 }

@@ -171,7 +171,6 @@ fn unfold_tasks(folded: &[Task], folds: &[Fold]) -> Vec<Task> {
 
 impl History {
     /// Drops all jobs and what concerns them. The machines, the users and the log stay.
-    #[doc(hidden)]
     pub fn clear_jobs(&mut self) {
         self.cell.jobs = Default::default();
         self.outside.retain(|event| event.what.task().is_none());
@@ -184,7 +183,6 @@ impl History {
 
 impl What {
     /// Returns the task that the event concerns.
-    #[doc(hidden)]
     #[must_use]
     pub const fn task(self) -> Option<TaskNumber> {
         match self {

@@ -184,27 +184,23 @@ pub struct Copied {
 
 impl History {
     /// Marks the history as one that has only some jobs of a longer one, or as whole.
-    #[doc(hidden)]
     pub fn set_whole(&mut self, whole: Option<Whole>) {
         self.whole = whole;
     }
 
     /// Whether the history has only some jobs of a longer one.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_stretch(&self) -> bool {
         self.whole.is_some()
     }
 
     /// Returns the totals of the whole trace, also if this history has only some of its jobs.
-    #[doc(hidden)]
     #[must_use]
     pub fn totals(&self) -> Totals {
         self.whole.as_ref().map_or_else(|| Totals::of(self), |whole| whole.totals)
     }
 
     /// Returns the number that a task has in the whole trace.
-    #[doc(hidden)]
     #[must_use]
     pub fn number_in_whole(&self, task: TaskNumber) -> u64 {
         let Some(whole) = &self.whole else { return task.into() };
@@ -216,7 +212,6 @@ impl History {
     }
 
     /// Iterates over the positions that the jobs have in the whole trace. There are none if the history is whole.
-    #[doc(hidden)]
     pub fn positions_in_whole(&self) -> impl Iterator<Item = u32> {
         self.whole.iter().flat_map(|whole| &whole.jobs).map(|job| job.position)
     }

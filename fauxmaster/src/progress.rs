@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
-use traces::internal::progress::{self, Present, Total};
+use traces::progress::{self, Present, Total};
 
 /// The time after which work counts as long, and the time between two looks at it.
 const DELAY: Duration = Duration::from_secs(1);
@@ -85,8 +85,7 @@ impl Drop for Display {
             drop(end);
             let _ = thread.join();
         }
-        if let Some((program, problem)) = PROGRAM.get().zip(traces::internal::take_cache_problem())
-        {
+        if let Some((program, problem)) = PROGRAM.get().zip(traces::cache::take_cache_problem()) {
             terminal::note(program, &format!("warning: {problem}"));
         }
     }

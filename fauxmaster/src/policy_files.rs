@@ -5,7 +5,8 @@
 use std::sync::OnceLock;
 
 use anyhow::Context;
-use replay::internal::{Both, Replayed};
+use replay::both::Both;
+use replay::replayed::Replayed;
 use replay::{Options, Watch};
 use scheduler::Policy;
 
