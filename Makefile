@@ -8,16 +8,6 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 
 TRACE := google-2011-t0
-# Traces that may not be redistributed, as the tests find them.
-CELL_TRACES_DIR ?= ../shared/traces
-OPENB := $(CELL_TRACES_DIR)/alibaba-openb-2023
-HAS_OPENB := $(wildcard $(OPENB)/openb_node_list_all_node.csv.gz)
-# Cases and recorded runs of the real kube-scheduler, which may not be at hand.
-KUBE_REFERENCE ?= ../shared/reference
-KUBE := $(addprefix --kube-cases ,cases/kubernetes $(wildcard $(KUBE_REFERENCE)/kube-scheduler-cases)) \
-  $(addprefix --kube-decisions ,$(wildcard $(KUBE_REFERENCE)/kube-decisions/small $(KUBE_REFERENCE)/kube-decisions/preempt))
-KUBE_OUTSIDE := $(filter $(KUBE_REFERENCE)/%,$(KUBE))
-NAME_KUBE_OUTSIDE := $(if $(KUBE_OUTSIDE),@echo "also reading recordings of kube-scheduler: $(KUBE_OUTSIDE)")
 # The targets use the quick build, until `make build` has made the fully optimised programs.
 TUNED := $(or $(CARGO_TARGET_DIR),target)/release/.tuned
 IS_TUNED := $(filter build,$(MAKECMDGOALS))$(wildcard $(TUNED))
@@ -34,7 +24,6 @@ help: ## list these targets
 setup: ## see to the tools that building needs
 	@scripts/setup.sh
 
-COMPARISON := --policies borg-hybrid,best-fit,kube-default --systems borg-hybrid,kube-default --trials 5 --seed 1 $(KUBE)
 .PHONY: programs
 programs: setup ## build fauxmaster and experiments quickly: target/release
 	$(BUILD)
@@ -44,54 +33,15 @@ build: setup ## the same, fully optimised
 	$(BUILD)
 	@touch $(TUNED)
 
-# An earlier report, which `make` does not list (docs/reference/earlier.md).
-.PHONY: demo
-demo: setup # compare Borg's and Kubernetes' placement on 3,000 machines of a real cell: out/demo/index.html
-	$(BUILD)
-	$(NAME_KUBE_OUTSIDE)
-	$(EXPERIMENTS) compare --trace part:3000:$(TRACE) $(COMPARISON) --out out/demo
-
 .PHONY: benchmark
 benchmark: setup ## compare six policies by machines, harm and delay, on small workloads: out/benchmark/index.html
 	$(BUILD)
-	@$(EXPERIMENTS) benchmark --suite v3 --quick --brief --out out/benchmark
+	@$(EXPERIMENTS) benchmark --quick --brief --out out/benchmark
 
 .PHONY: benchmark-full
 benchmark-full: setup ## the benchmark at full size, with all tables: out/benchmark-full/index.html
 	$(BUILD)
-	$(EXPERIMENTS) benchmark --suite v3 --out out/benchmark-full
-
-# An earlier report, which `make` does not list (docs/reference/earlier.md).
-.PHONY: comparison
-comparison: setup # the demo on the whole cell: out/comparison/index.html
-	$(BUILD)
-	$(NAME_KUBE_OUTSIDE)
-	$(EXPERIMENTS) compare --trace $(TRACE) $(COMPARISON) --out out/comparison
-	$(EXPERIMENTS) gap --trace $(TRACE) --figure out/comparison/reclamation.svg
-
-# An earlier report, which `make` does not list (docs/reference/earlier.md).
-.PHONY: report
-report: setup # the comparison with every policy, a sweep, 11 trials, and the GPU experiment: out/report/index.html
-	$(BUILD)
-ifneq ($(HAS_OPENB),)
-	@echo "reading the trace of the GPU experiment from $(OPENB)"
-	$(EXPERIMENTS) gpu --seeds 10 --related ../report/index.html --out out/gpu \
-	  --trace openb:$(OPENB)/openb_node_list_all_node.csv.gz,$(OPENB)/openb_pod_list_default.csv.gz
-else
-	@echo "skipped: the GPU experiment ($(OPENB) is not there; CELL_TRACES_DIR names another place)"
-endif
-	$(NAME_KUBE_OUTSIDE)
-	$(EXPERIMENTS) compare --trace $(TRACE) \
-	  --policies borg-hybrid,best-fit,e-pvm,kube-default,kube-default-all-nodes,kube-most-allocated,nomad-binpack,nomad-spread \
-	  --sweep --trials 11 --seed 1 $(KUBE) $(if $(HAS_OPENB),--gpu-report out/gpu) --out out/report
-
-# An earlier report, which `make` does not list (docs/reference/earlier.md).
-.PHONY: replay
-replay: setup # compare Borg's and Kubernetes' placement over four hours, at three loads: out/replay/index.html
-	$(BUILD)
-	$(EXPERIMENTS) replay --trace part:2000:google-2011-4h --start empty --offered-load 0.9,0.95,0.98 \
-	  --policies borg-hybrid,kube-default,kube-most-allocated,random-fit \
-	  --accounting limits --queue fifo --seeds 10 --explore --out out/replay
+	$(EXPERIMENTS) benchmark --out out/benchmark-full
 
 .PHONY: papers
 papers: setup ## repeat the Borg and Omega papers in their quick versions: out/borg and out/omega
@@ -106,7 +56,7 @@ optimize: ## prove how few machines the bundled cell's workload needs, and come 
 	  --pending-allowance 0 --trials 3 --seed 1 --certificate out/optimize/certificate.json
 
 .PHONY: optimizer
-optimizer: ## build the optimizer, for `borgcfg dev up --optimize` and `optimizer replay`
+optimizer: ## build the optimizer, for `borgcfg dev up --optimize`
 	@scripts/setup.sh optimizer
 	cargo build $(RELEASE) --locked -p optimizer
 
@@ -174,8 +124,6 @@ reference: ## generate docs/reference again, from the programs and the Python pa
 	cargo build --workspace --exclude benches --exclude fauxmaster-python --locked --bins
 	scripts/python.sh install
 	scripts/python.sh reference
-	cargo doc --no-deps --workspace --locked
-	scripts/public_api.py --write
 	UPDATE_DOCS=1 cargo test --workspace --exclude benches --exclude fauxmaster-python --locked --tests -- the_manual_has
 
 .PHONY: examples

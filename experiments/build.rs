@@ -7,8 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Returns the folders and files that builds depend on, seen from this crate's folder: each folder
-/// of the repository with a manifest. This crate's `figures` are left
-/// out, because they follow from results.
+/// of the repository with a manifest.
 fn code() -> Vec<String> {
     let own = ["build.rs", "Cargo.toml", "papers", "src", "templates"];
     let workspace = ["../.cargo", "../Cargo.toml", "../Cargo.lock"];

@@ -12,7 +12,6 @@ step "ruff and mypy" scripts/python.sh lint
 export CARGO_BUILD_WARNINGS=deny
 step "clippy" cargo clippy --workspace --all-targets --locked -- -D warnings
 step "rustdoc" cargo doc --no-deps --workspace --locked
-step "list of public Rust items" scripts/public_api.py --check
 if cargo deny --version >/dev/null 2>&1; then
     step "licences and advisories" cargo deny check
 else

@@ -22,7 +22,8 @@ cd "$work/empty"
 
     fauxmaster --version
     fauxmaster replay --trace "swf:$log" --drain --quiet
-    experiments replay --trace "swf:$log" --drain --queue fcfs,easy --seeds 2 --out report
+    echo "{ run: replay, options: { trace: 'swf:$log', drain: true }, vary: { queue: [fcfs, easy] }, seeds: 1 }" >study.yaml
+    experiments run study.yaml --out report
     test -s report/index.html
 
     python - <<'END'

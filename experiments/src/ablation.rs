@@ -18,7 +18,7 @@ use scheduler::{Examine, Policy, Speed};
 use serde::Serialize;
 use traces::Trace;
 
-use crate::run::Progress;
+use crate::progress::Progress;
 
 /// Options of an ablation.
 #[derive(Clone, Debug)]

@@ -66,8 +66,6 @@ impl Texts {
 /// Collects the data of one run.
 pub(crate) struct Recorder {
     pub policy: Policy,
-    /// Whether a machine that takes no new tasks, but still runs some, counts as up. In the data of reports it does not.
-    pub shows_closed_machines: bool,
     texts: Texts,
     machines: Vec<Machine>,
     samples: Vec<Value>,
@@ -98,7 +96,6 @@ impl Recorder {
     pub(crate) fn new(policy: Policy) -> Self {
         Self {
             policy,
-            shows_closed_machines: false,
             texts: Texts::default(),
             machines: Vec::new(),
             samples: Vec::new(),
@@ -156,8 +153,8 @@ impl Recorder {
             };
             (1000.0 * amount / capacity[at % 3].max(1.0)).round() as i64
         };
-        let is_up = !snapshot.is_closed(row)
-            || self.shows_closed_machines && !snapshot.tasks_on(row).is_empty();
+        // A machine that takes no new tasks, but still runs some, counts as up.
+        let is_up = !snapshot.is_closed(row) || !snapshot.tasks_on(row).is_empty();
         let state = is_up.then(|| std::array::from_fn(share));
         if machine.states.last().is_none_or(|it| it.1 != state) {
             machine.states.push((sample, state));

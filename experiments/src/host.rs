@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// Host that a report was made on. A text is `unknown` if the system does not tell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Host {
+pub(crate) struct Host {
     /// Model of the processor.
     pub cpu_model: String,
     /// Number of cores that this process may use.
@@ -20,7 +20,7 @@ pub struct Host {
 impl Host {
     /// Describes this host.
     #[must_use]
-    pub fn here() -> Self {
+    pub(crate) fn here() -> Self {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let cpu_model = field(&read("/proc/cpuinfo"), "model name", ':');
         let name = field(&read("/etc/os-release"), "PRETTY_NAME", '=');
@@ -45,7 +45,7 @@ fn field(text: &str, name: &str, separator: char) -> Option<String> {
 
 /// Returns the time now, as `2026-04-14T12:30:05Z`.
 #[must_use]
-pub fn utc_now() -> String {
+pub(crate) fn utc_now() -> String {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
     utc(since_epoch.map_or(0, |elapsed| elapsed.as_secs()))
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use serde::Deserialize;
 
+use crate::public_traces::{DataArgs, PUBLIC_TRACES};
 use crate::study::{self, Host, Source, Status, StudyArgs};
 
 /// Where a checkout beside the reference material has all values of the Borg paper's curves.
@@ -14,6 +15,10 @@ const PUBLISHED: &str = "../shared/reference/borg-published.csv";
 /// What follows a list of quantiles that can be replaced by all values of a curve, before `FIGURE, SERIES`.
 const MARK: &str = " # published: ";
 
+/// The public trace of the FGD paper, and how its study file names the trace's files.
+const OPENB: &str = "alibaba-openb-2023";
+const OPENB_FILES: &str = "openb:openb_node_list_gpu_node.csv,openb_pod_list_default.csv";
+
 /// A paper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Paper {
@@ -21,6 +26,8 @@ pub(crate) enum Paper {
     Borg,
     /// Omega: flexible, scalable schedulers for large compute clusters (EuroSys 2013), figures 5, 6, 8, 9, 13 and 14.
     Omega,
+    /// Beware of Fragmentation (USENIX ATC 2023), figures 7 and 9a, on a trace that `experiments traces` downloads.
+    Fgd,
 }
 
 macro_rules! studies {
@@ -38,6 +45,7 @@ impl Paper {
             Self::Omega => {
                 studies!("omega": "figures-5-6", "figures-8-9", "figure-13", "figure-14")
             }
+            Self::Fgd => studies!("fgd": "figures-7-9"),
         }
     }
 
@@ -58,6 +66,11 @@ impl Paper {
                 "Figures 5, 6, 8, 9, 13 and 14 of Schwarzkopf and others, “Omega: flexible, scalable schedulers for large \
                  compute clusters” (EuroSys 2013). Its cluster C is the public trace of 2011, of which the first hours are \
                  replayed here; the paper simulates days, and also two other clusters. Decision times are simulated.",
+            ),
+            Self::Fgd => (
+                "The FGD paper on Alibaba's GPU cluster",
+                "Figures 7 and 9a of Weng and others, “Beware of Fragmentation: Scheduling GPU-Sharing Workloads with \
+                 Fragmentation Gradient Descent” (USENIX ATC 2023), on the paper’s trace with its default pod list.",
             ),
         }
     }
@@ -97,10 +110,20 @@ fn with_curves(text: &str, curves: &BTreeMap<String, Vec<f64>>) -> anyhow::Resul
     text.lines().map(line).collect()
 }
 
+/// Lets a study read the FGD paper's trace from the data folder.
+fn with_openb(text: &str, data: &DataArgs) -> anyhow::Result<String> {
+    let trace =
+        PUBLIC_TRACES.iter().find(|trace| trace.name == OPENB).expect("the trace is listed");
+    let paths = trace.paths_in(&data.folder()?).map_err(anyhow::Error::msg)?;
+    // A JSON string is a YAML string too.
+    Ok(text.replace(OPENB_FILES, &serde_json::to_string(&format!("openb:{paths}"))?))
+}
+
 /// Runs the studies of a paper as one.
 pub(crate) fn run(
     paper: Paper,
     published: Option<&Path>,
+    data: &DataArgs,
     args: &StudyArgs,
     host: &dyn Host,
 ) -> anyhow::Result<Status> {
@@ -118,8 +141,11 @@ pub(crate) fn run(
     let curves = path.map(curves).transpose()?;
     let mut sources = Vec::new();
     for (name, text) in paper.studies() {
-        let text =
-            curves.as_ref().map_or(Ok((*text).to_owned()), |curves| with_curves(text, curves))?;
+        let text = match &curves {
+            Some(curves) => with_curves(text, curves)?,
+            None if paper == Paper::Fgd => with_openb(text, data)?,
+            None => (*text).to_owned(),
+        };
         sources.push((format!("{name}/"), Source::parse(Some(format!("{name}.yaml")), text)?));
     }
     let (title, about) = paper.heading();
@@ -128,7 +154,7 @@ pub(crate) fn run(
             " Only the minimum, median and maximum of each published curve are drawn; \
              --published adds the other cells."
         }
-        (Paper::Borg | Paper::Omega, _) => "",
+        (Paper::Borg | Paper::Omega | Paper::Fgd, _) => "",
     };
     study::run_all(Some((title.to_owned(), format!("{about}{coarse}"))), None, &sources, args, host)
 }

@@ -8,11 +8,11 @@
 use std::fmt::Write as _;
 
 /// Height of text in the figures, in pixels.
-pub const FONT_SIZE: f64 = 13.0;
+pub(crate) const FONT_SIZE: f64 = 13.0;
 
 /// Colour by its purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Colour {
+pub(crate) enum Colour {
     /// Background of the figure.
     Ground,
     /// Main text and important lines.
@@ -48,7 +48,7 @@ const POLICY_COLOURS: [(&str, &str); 14] = [
 ];
 
 /// Number of different colours for policies. Further policies begin again with the first.
-pub const POLICY_COLOUR_COUNT: usize = POLICY_COLOURS.len();
+pub(crate) const POLICY_COLOUR_COUNT: usize = POLICY_COLOURS.len();
 
 impl Colour {
     /// Lists all colours, for the style sheet.
@@ -60,7 +60,7 @@ impl Colour {
 
     /// Returns the colour for a light and for a dark background.
     #[must_use]
-    pub fn values(self) -> (&'static str, &'static str) {
+    pub(crate) fn values(self) -> (&'static str, &'static str) {
         match self {
             Self::Ground => ("#ffffff", "#15181d"),
             Self::Ink => ("#1c2128", "#e7eaee"),
@@ -98,7 +98,7 @@ impl Colour {
 
 /// Position of a text relative to its point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Anchor {
+pub(crate) enum Anchor {
     /// The text begins at the point.
     Start,
     /// The middle of the text is at the point.
@@ -109,7 +109,7 @@ pub enum Anchor {
 
 /// Look of a text.
 #[derive(Clone, Copy, Debug)]
-pub struct TextStyle {
+pub(crate) struct TextStyle {
     /// Colour of the text.
     pub colour: Colour,
     /// Height in pixels.
@@ -120,33 +120,12 @@ pub struct TextStyle {
     pub anchor: Anchor,
 }
 
-impl TextStyle {
-    /// Plain text that begins at its point.
-    pub const PLAIN: Self =
-        Self { colour: Colour::Ink, size: FONT_SIZE, bold: false, anchor: Anchor::Start };
-    /// Explanatory text that begins at its point.
-    pub const NOTE: Self =
-        Self { colour: Colour::Muted, size: 12.0, bold: false, anchor: Anchor::Start };
-
-    /// Returns the style with another position relative to the point.
-    #[must_use]
-    pub const fn anchored(self, anchor: Anchor) -> Self {
-        Self { anchor, ..self }
-    }
-
-    /// Returns the style in bold.
-    #[must_use]
-    pub const fn bold(self) -> Self {
-        Self { bold: true, ..self }
-    }
-}
-
 /// A point, in pixels from the upper left.
-pub type Point = (f64, f64);
+pub(crate) type Point = (f64, f64);
 
 /// Rectangle, in pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Area {
+pub(crate) struct Area {
     /// Left edge.
     pub x: f64,
     /// Upper edge.
@@ -157,40 +136,9 @@ pub struct Area {
     pub height: f64,
 }
 
-/// Dash pattern, which tells lines of the same colour apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Dash {
-    /// A line without gaps.
-    Solid,
-    /// Long dashes.
-    Dashed,
-    /// Dots.
-    Dotted,
-}
-
-impl Dash {
-    /// Returns the n-th pattern, or the last one if there are not so many.
-    #[must_use]
-    pub const fn nth(index: usize) -> Self {
-        match index {
-            0 => Self::Solid,
-            1 => Self::Dashed,
-            _ => Self::Dotted,
-        }
-    }
-
-    const fn attribute(self) -> &'static str {
-        match self {
-            Self::Solid => "",
-            Self::Dashed => " stroke-dasharray=\"7 4\"",
-            Self::Dotted => " stroke-dasharray=\"2 3\"",
-        }
-    }
-}
-
 /// Figure that is being drawn.
 #[derive(Clone, Debug)]
-pub struct Svg {
+pub(crate) struct Svg {
     width: f64,
     height: f64,
     title: String,
@@ -201,7 +149,7 @@ pub struct Svg {
 impl Svg {
     /// Begins an empty figure of this size. Screen readers read title and description out.
     #[must_use]
-    pub fn new(width: f64, height: f64, title: &str, description: &str) -> Self {
+    pub(crate) fn new(width: f64, height: f64, title: &str, description: &str) -> Self {
         let (title, description) = (title.to_owned(), description.to_owned());
         let mut svg = Self { width, height, title, description, body: String::new() };
         svg.rectangle(Area { x: 0.0, y: 0.0, width, height }, Colour::Ground, 1.0);
@@ -209,7 +157,7 @@ impl Svg {
     }
 
     /// Draws a filled rectangle.
-    pub fn rectangle(&mut self, area: Area, colour: Colour, opacity: f64) {
+    pub(crate) fn rectangle(&mut self, area: Area, colour: Colour, opacity: f64) {
         let _ = writeln!(
             self.body,
             "<rect x=\"{}\" y=\"{}\" width=\"{}\" height=\"{}\" {}{}/>",
@@ -219,37 +167,6 @@ impl Svg {
             Number(area.height.max(0.0)),
             colour.fill(),
             opacity_attribute(opacity)
-        );
-    }
-
-    /// Draws a straight line.
-    pub fn line(&mut self, from: Point, to: Point, colour: Colour, width: f64, dash: Dash) {
-        let _ = writeln!(
-            self.body,
-            "<line x1=\"{}\" y1=\"{}\" x2=\"{}\" y2=\"{}\" {}{}/>",
-            Number(from.0),
-            Number(from.1),
-            Number(to.0),
-            Number(to.1),
-            colour.stroke(width),
-            dash.attribute()
-        );
-    }
-
-    /// Draws a line through all points.
-    pub fn polyline(&mut self, points: &[Point], colour: Colour, width: f64, dash: Dash) {
-        let mut path = String::new();
-        for &(x, y) in points {
-            if !path.is_empty() {
-                path.push(' ');
-            }
-            let _ = write!(path, "{},{}", Number(x), Number(y));
-        }
-        let _ = writeln!(
-            self.body,
-            "<polyline points=\"{path}\" {} stroke-linejoin=\"round\"{}/>",
-            colour.stroke(width),
-            dash.attribute()
         );
     }
 
@@ -268,20 +185,8 @@ impl Svg {
         );
     }
 
-    /// Draws a disc.
-    pub fn disc(&mut self, centre: Point, radius: f64, colour: Colour) {
-        let _ = writeln!(
-            self.body,
-            "<circle cx=\"{}\" cy=\"{}\" r=\"{}\" {}/>",
-            Number(centre.0),
-            Number(centre.1),
-            Number(radius),
-            colour.fill()
-        );
-    }
-
     /// Draws a filled path; `path` is the attribute `d`.
-    pub fn path(&mut self, path: &str, colour: Colour, opacity: f64) {
+    pub(crate) fn path(&mut self, path: &str, colour: Colour, opacity: f64) {
         let _ = writeln!(
             self.body,
             "<path d=\"{path}\" {}{}/>",
@@ -290,13 +195,8 @@ impl Svg {
         );
     }
 
-    /// Writes a line of text; `at` is on its base line.
-    pub fn text(&mut self, at: Point, text: &str, style: TextStyle) {
-        self.text_turned(at, text, style, 0.0);
-    }
-
     /// Writes a line of text, turned by `degrees` around `at`.
-    pub fn text_turned(&mut self, at: Point, text: &str, style: TextStyle, degrees: f64) {
+    pub(crate) fn text_turned(&mut self, at: Point, text: &str, style: TextStyle, degrees: f64) {
         let anchor = match style.anchor {
             Anchor::Start => "",
             Anchor::Middle => " text-anchor=\"middle\"",
@@ -321,7 +221,7 @@ impl Svg {
 
     /// Ends the figure and returns its file.
     #[must_use]
-    pub fn finish(self) -> String {
+    pub(crate) fn finish(self) -> String {
         let mut dark = String::new();
         for colour in Colour::all() {
             let (class, value) = (colour.class(), colour.values().1);
@@ -344,16 +244,9 @@ fn opacity_attribute(opacity: f64) -> String {
     if opacity >= 1.0 { String::new() } else { format!(" opacity=\"{}\"", Number(opacity)) }
 }
 
-/// Estimates how wide a text is at most, in pixels. The reader's font is not known here; in the
-/// common sans-serif fonts an average character is 0.5 to 0.58 of the height wide.
-#[must_use]
-pub fn text_width(text: &str, size: f64) -> f64 {
-    text.chars().count() as f64 * size * 0.58
-}
-
 /// Escapes the characters that have a meaning in XML.
 #[must_use]
-pub fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -407,16 +300,14 @@ pub(crate) mod tests {
     #[test]
     fn a_figure_is_well_formed_whatever_the_text() {
         let mut svg = Svg::new(100.0, 50.0, "a < b & \"c\"", "it's > so\u{7}");
-        svg.text((1.0, 2.0), "<script>", TextStyle::PLAIN.bold().anchored(Anchor::End));
-        svg.text_turned((1.0, 2.0), "y", TextStyle::NOTE, -90.0);
-        svg.line((0.0, 0.0), (1.0, 1.005), Colour::Grid, 1.0, Dash::Dashed);
-        svg.polyline(&[(0.0, 0.0), (1.0, 2.0)], Colour::Policy(9), 1.5, Dash::Solid);
-        svg.disc((3.0, 3.0), 2.0, Colour::Policy(0));
+        let style =
+            TextStyle { colour: Colour::Policy(9), size: 12.0, bold: true, anchor: Anchor::End };
+        svg.text_turned((1.0, 2.0), "<script>", style, -90.0);
         svg.path("M0 0h1v1z", Colour::Shade, 0.5);
         let text = svg.finish();
         assert_well_formed(&text);
         assert!(text.contains("&lt;script&gt;"));
-        assert!(text.contains("s-p1"), "the ninth colour is the first again, plus one");
+        assert!(text.contains("\"f-p1\""), "the ninth colour is the first again, plus one");
     }
 
     #[test]

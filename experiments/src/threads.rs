@@ -5,8 +5,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rayon::{ThreadPool, ThreadPoolBuildError, ThreadPoolBuilder};
 
-use crate::run::Progress;
-
 /// A pool of threads.
 #[derive(Debug)]
 pub(crate) struct Pool(ThreadPool);
@@ -43,21 +41,4 @@ impl Pool {
         results.sort_unstable_by_key(|(index, _)| *index);
         results.into_iter().map(|(_, result)| result).collect()
     }
-}
-
-/// Returns a function that any thread calls with the name of a run when that is done.
-pub(crate) fn counter(
-    total: usize,
-    progress: &(dyn Fn(Progress<'_>) + Sync),
-) -> impl Fn(&str) + Sync {
-    let done = AtomicUsize::new(0);
-    move |row| progress(Progress { done: done.fetch_add(1, Ordering::Relaxed) + 1, total, row })
-}
-
-/// Returns every pair of one of `first` and one of `second`; the latter change faster.
-pub(crate) fn pairs<A: Copy, B: Copy>(
-    first: impl IntoIterator<Item = A>,
-    second: &[B],
-) -> Vec<(A, B)> {
-    first.into_iter().flat_map(|a| second.iter().map(move |&b| (a, b))).collect()
 }

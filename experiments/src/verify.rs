@@ -9,9 +9,8 @@ use std::fs;
 use std::path::Path;
 
 use crate::chart::HAS_PDF;
-use crate::manifest::{Manifest, OutputEntry};
-use crate::output::{Output, RESULTS_JSON, sha256};
-use crate::report::same_apart_from_sentences;
+use crate::manifest::OutputEntry;
+use crate::output::{Output, sha256};
 
 /// Result of comparing a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,15 +42,6 @@ impl fmt::Display for Finding {
     }
 }
 
-/// File with its finding.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileFinding {
-    /// Name of the file.
-    pub name: String,
-    /// Result of the comparison.
-    pub finding: Finding,
-}
-
 /// Error: the trace is not the one from which the report was made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("trace {trace} has changed: its SHA-256 is {found}, but the manifest has {listed}")]
@@ -64,27 +54,12 @@ pub struct TraceChanged {
     pub found: String,
 }
 
-/// Checks that a trace with the hash `found` is the one of the manifest.
-///
-/// # Errors
-/// If the manifest has another hash.
-pub fn check_trace<F>(manifest: &Manifest<F>, found: &str) -> Result<(), TraceChanged> {
-    if manifest.trace.sha256 == found {
-        return Ok(());
-    }
-    Err(TraceChanged {
-        trace: manifest.trace.source.clone(),
-        listed: manifest.trace.sha256.clone(),
-        found: found.to_owned(),
-    })
-}
-
 /// Result of comparing a file, which tells data from how it is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// What comparing the bytes has found.
     Bytes(Finding),
-    /// A figure, LaTeX table or the explorer is as it was written, and all data is the same, but this version draws it
+    /// A figure or LaTeX table is as it was written, and all data is the same, but this version draws it
     /// differently.
     Redrawn,
     /// The file is as it was written. It was not made again: this build writes no PDF, or only a sample of the
@@ -110,18 +85,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// Does the same as [`outcomes`], and takes every file that [holds](Outcome::holds) for the same.
-#[must_use]
-pub fn verify<F>(folder: &Path, manifest: &Manifest<F>, outputs: &[Output]) -> Vec<FileFinding> {
-    let finding = |(name, outcome)| match outcome {
-        Outcome::Bytes(finding) => FileFinding { name, finding },
-        Outcome::Redrawn | Outcome::Unchanged => FileFinding { name, finding: Finding::Same },
-    };
-    outcomes(folder, &manifest.outputs, outputs).into_iter().map(finding).collect()
-}
-
 /// Compares the `listed` files in `folder` with the deterministic outputs of a new run, byte for byte.
-/// Only the verdicts and answers in `results.json` may be worded differently.
 #[must_use]
 pub fn outcomes(
     folder: &Path,
@@ -129,10 +93,8 @@ pub fn outcomes(
     outputs: &[Output],
 ) -> Vec<(String, Outcome)> {
     let made: BTreeSet<&str> = outputs.iter().map(|output| output.name.as_str()).collect();
-    let is_drawing = |name: &str| {
-        [".svg", ".pdf", ".tex"].iter().any(|ending| name.ends_with(ending))
-            || outputs.iter().any(|output| output.name == name && embeds_same_data(folder, output))
-    };
+    let is_drawing =
+        |name: &str| [".svg", ".pdf", ".tex"].iter().any(|ending| name.ends_with(ending));
     // Earlier versions wrote a figure as SVG alone, and no LaTeX.
     let is_newer = |name: &str| {
         let is_of_figure =
@@ -156,18 +118,6 @@ pub fn outcomes(
     all
 }
 
-/// Returns whether an output is a page with embedded data, like the explorer, and the stored page has the same data.
-fn embeds_same_data(folder: &Path, output: &Output) -> bool {
-    fn data(page: &[u8]) -> Option<&str> {
-        let (_, rest) = str::from_utf8(page).ok()?.split_once(r#"<script id="data""#)?;
-        rest.split("</script>").next()
-    }
-    output.name.ends_with(".html")
-        && data(&output.bytes).is_some_and(|made| {
-            fs::read(folder.join(&output.name)).is_ok_and(|stored| data(&stored) == Some(made))
-        })
-}
-
 /// Compares a file with its hash in the manifest.
 pub(crate) fn as_written(folder: &Path, entry: &OutputEntry) -> Outcome {
     match fs::read(folder.join(&entry.name)) {
@@ -183,10 +133,7 @@ fn compare(folder: &Path, listed: &[OutputEntry], output: &Output) -> Finding {
     };
     let listed = listed.iter().find(|entry| entry.name == output.name);
     let is_listed = listed.is_some_and(|entry| entry.sha256 == sha256(&bytes));
-    let may_be_reworded = is_listed && output.name == RESULTS_JSON;
-    let is_same = bytes == output.bytes
-        || may_be_reworded && same_apart_from_sentences(&bytes, &output.bytes);
-    match (is_same, is_listed) {
+    match (bytes == output.bytes, is_listed) {
         (true, true) => Finding::Same,
         (true, false) => Finding::NotListed,
         (false, true) => Finding::Differs,
@@ -206,8 +153,7 @@ mod tests {
     fn every_way_to_differ_is_found() {
         let folder = tempfile::tempdir().unwrap();
         let reported = [output("a", "1"), output("b", "1"), output("c", "1"), output("d", "1")];
-        let mut manifest = crate::manifest::tests::manifest();
-        manifest.outputs = reported.iter().map(OutputEntry::from).collect();
+        let listed: Vec<OutputEntry> = reported.iter().map(OutputEntry::from).collect();
         for output in &reported {
             fs::write(folder.path().join(&output.name), &output.bytes).unwrap();
         }
@@ -221,8 +167,10 @@ mod tests {
             output("d", "2"),
             output("e", "2"),
         ];
-        let findings: Vec<Finding> =
-            verify(folder.path(), &manifest, &again).into_iter().map(|file| file.finding).collect();
+        let findings: Vec<Outcome> = outcomes(folder.path(), &listed, &again)
+            .into_iter()
+            .map(|(_, outcome)| outcome)
+            .collect();
         let expected = [
             Finding::Same,
             Finding::Changed,
@@ -230,9 +178,9 @@ mod tests {
             Finding::Differs,
             Finding::NotListed,
         ];
-        assert_eq!(findings, expected);
-        let findings = verify(folder.path(), &manifest, &again[..3]);
-        assert_eq!(findings[3], FileFinding { name: "d".to_owned(), finding: Finding::NotMade });
+        assert_eq!(findings, expected.map(Outcome::Bytes));
+        let findings = outcomes(folder.path(), &listed, &again[..3]);
+        assert_eq!(findings[3], ("d".to_owned(), Outcome::Bytes(Finding::NotMade)));
     }
 
     #[test]
@@ -254,27 +202,5 @@ mod tests {
         assert_eq!(found("2"), [Outcome::Bytes(Finding::Differs); 2]);
         fs::write(folder.path().join("f.svg"), "edited").unwrap();
         assert_eq!(found("1")[1], Outcome::Bytes(Finding::Changed));
-    }
-
-    #[test]
-    fn the_explorer_may_differ_in_its_words_but_not_in_its_data() {
-        let page = |words: &str, data: &str| {
-            output("explore.html", &format!(r#"{words}<script id="data">{data}</script>"#))
-        };
-        let folder = tempfile::tempdir().unwrap();
-        let stored = page("old", "[1]");
-        fs::write(folder.path().join(&stored.name), &stored.bytes).unwrap();
-        let outcome =
-            |again| outcomes(folder.path(), &[OutputEntry::from(&stored)], &[again]).remove(0).1;
-        assert_eq!(outcome(page("new", "[1]")), Outcome::Redrawn);
-        assert_eq!(outcome(page("old", "[2]")), Outcome::Bytes(Finding::Differs));
-    }
-
-    #[test]
-    fn another_trace_is_refused() {
-        let manifest = crate::manifest::tests::manifest();
-        check_trace(&manifest, &manifest.trace.sha256).unwrap();
-        let error = check_trace(&manifest, "abc").unwrap_err();
-        assert!(error.to_string().contains("google-2011-t0"));
     }
 }

@@ -1,4 +1,4 @@
-// The page of `experiments replay --explore` and `experiments why`. `explorer.rs` describes the data. Names only become text nodes.
+// The page of `experiments why`. `explorer.rs` describes the data. Names only become text nodes.
 
 const byId = (id) => document.getElementById(id);
 const runs = JSON.parse(byId("data").textContent);

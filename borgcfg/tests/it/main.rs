@@ -16,6 +16,5 @@ mod login;
 mod optimizer;
 mod process;
 mod programs;
-mod released;
 mod replicas;
 mod retries;

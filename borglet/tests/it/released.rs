@@ -23,9 +23,6 @@ use tonic::Streaming;
 use crate::address::free_address;
 use crate::cell::{Process, can_run, machine_name, program, said, until};
 
-#[path = "../../../cases/released/commands.rs"]
-mod commands;
-
 /// A borglet on the released folder.
 struct Released {
     folder: TempDir,
@@ -195,35 +192,4 @@ async fn tasks_are_taken_up_or_reported_and_none_is_started_again() {
     let request = wire::LogsRequest::try_from(query).unwrap();
     let piece = node.logs(request).await.unwrap().into_inner().message().await.unwrap().unwrap();
     assert_eq!(LogsPiece::try_from(piece).unwrap().data, b"before\n");
-}
-
-/// Commands that need a machine with real tasks.
-#[test]
-fn commands_of_a_local_cell_answer_as_released() {
-    if !can_run() {
-        return;
-    }
-    let _turn = crate::dev::wait_for_turn();
-    let is_free = |base: &u16| {
-        let ports = [0, 100, 200].map(|offset| base + offset);
-        ports.iter().all(|&port| TcpListener::bind(("127.0.0.1", port)).is_ok())
-    };
-    let first = 19_000 + u16::try_from(std::process::id() % 60).unwrap() * 10;
-    let port = (first..first + 10).find(is_free).unwrap();
-    let recorded = include_str!("../../../cases/released/bf1e54f/machine.txt");
-    // On a busy host the machine must not time out, and its first sample of usage may take more than a second.
-    let setting = format!("$ borgcfg settings {}\nexit 0\n\n", test_support::NO_MACHINE_TIMEOUT);
-    let wait_for_usage =
-        r#"timeout 240 sh -c 'until borgcfg top --json | grep -q "\"pid\": *[1-9]"; do :; done';"#;
-    let recorded = recorded
-        .replacen("$ borgcfg submit", &format!("{setting}$ borgcfg submit"), 1)
-        .replacen("sleep 1;", wait_for_usage, 1);
-    let (port, cell) = (port.to_string(), format!("127.0.0.1:{port}"));
-    let variables = [
-        ("PORT", port.as_str()),
-        ("BORGCFG_CELL", &cell),
-        ("MACHINE", &machine_name()),
-        ("USER", "ann"),
-    ];
-    commands::check(&recorded, env!("CARGO_BIN_EXE_borglet"), &variables);
 }

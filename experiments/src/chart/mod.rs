@@ -23,7 +23,7 @@ mod medium;
 #[cfg(feature = "pdf")]
 mod pdf;
 mod scale;
-pub mod table;
+pub(crate) mod table;
 
 use self::look::Choice;
 use self::medium::Medium;
@@ -42,7 +42,7 @@ const SPREAD_MAX: f64 = 20.0;
 
 /// A figure.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Chart {
+pub(crate) struct Chart {
     /// Title, for screen readers and the PDF's properties. It is not drawn: papers have captions.
     pub title: String,
     /// The panels. Those with equal axes have equal scales.
@@ -58,7 +58,7 @@ pub struct Chart {
 
 /// A pair of axes with its series.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Panel {
+pub(crate) struct Panel {
     /// Title above it; may be empty.
     pub title: String,
     /// The horizontal axis.
@@ -71,7 +71,7 @@ pub struct Panel {
 
 /// An axis.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Axis {
+pub(crate) struct Axis {
     /// Label, with the unit.
     pub label: String,
     /// Whether it is logarithmic. Values up to 0 are then left out, and counted in the note.
@@ -88,7 +88,7 @@ pub struct Axis {
 
 /// How a series is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mark {
+pub(crate) enum Mark {
     /// A line, with errors as a band.
     Line,
     /// A line that keeps each value up to the next point, as a CDF does.
@@ -109,7 +109,7 @@ pub enum Mark {
 
 /// Values that belong together.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Series {
+pub(crate) struct Series {
     /// Name in the legend; may be empty.
     pub name: String,
     /// How it is drawn.
@@ -126,7 +126,7 @@ pub struct Series {
 
 /// A point of a series.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Datum {
+pub(crate) struct Datum {
     /// Horizontal value.
     pub x: f64,
     /// Vertical value.
@@ -144,7 +144,7 @@ pub struct Datum {
 impl Datum {
     /// Makes a point without errors.
     #[must_use]
-    pub fn at(x: f64, y: f64) -> Self {
+    pub(crate) fn at(x: f64, y: f64) -> Self {
         Self { x, y, ..Self::default() }
     }
 }
@@ -158,25 +158,22 @@ impl From<(f64, f64)> for Datum {
 impl Axis {
     /// Makes a linear axis.
     #[must_use]
-    pub fn linear(label: impl Into<String>) -> Self {
+    pub(crate) fn linear(label: impl Into<String>) -> Self {
         Self { label: label.into(), ..Self::default() }
     }
 
     /// Makes a logarithmic axis.
-    #[must_use]
-    pub fn log(label: impl Into<String>) -> Self {
+    #[cfg(test)]
+    pub(crate) fn log(label: impl Into<String>) -> Self {
         Self { is_log: true, ..Self::linear(label) }
-    }
-
-    /// Makes an axis from 0 to 100.
-    #[must_use]
-    pub fn percent(label: impl Into<String>) -> Self {
-        Self { range: [Some(0.0), Some(100.0)], ..Self::linear(label) }
     }
 
     /// Makes an axis of categories.
     #[must_use]
-    pub fn of(label: impl Into<String>, categories: impl IntoIterator<Item = String>) -> Self {
+    pub(crate) fn of(
+        label: impl Into<String>,
+        categories: impl IntoIterator<Item = String>,
+    ) -> Self {
         Self { categories: categories.into_iter().collect(), ..Self::linear(label) }
     }
 }
@@ -184,7 +181,7 @@ impl Axis {
 impl Series {
     /// Makes a series.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         name: impl Into<String>,
         mark: Mark,
         data: impl IntoIterator<Item: Into<Datum>>,
@@ -201,7 +198,7 @@ impl Series {
 
     /// Returns the series in this colour.
     #[must_use]
-    pub fn coloured(self, colour: Colour) -> Self {
+    pub(crate) fn coloured(self, colour: Colour) -> Self {
         Self { colour: Some(colour), ..self }
     }
 
@@ -222,7 +219,7 @@ impl Series {
 impl Panel {
     /// Makes a panel.
     #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         title: impl Into<String>,
         x: Axis,
         y: Axis,
@@ -246,13 +243,13 @@ impl Panel {
 impl Chart {
     /// Makes a chart of several panels.
     #[must_use]
-    pub fn new(title: impl Into<String>, panels: impl IntoIterator<Item = Panel>) -> Self {
+    pub(crate) fn new(title: impl Into<String>, panels: impl IntoIterator<Item = Panel>) -> Self {
         Self { title: title.into(), panels: panels.into_iter().collect(), ..Self::default() }
     }
 
     /// Makes a chart of one panel.
-    #[must_use]
-    pub fn single(x: Axis, y: Axis, series: impl IntoIterator<Item = Series>) -> Self {
+    #[cfg(test)]
+    pub(crate) fn single(x: Axis, y: Axis, series: impl IntoIterator<Item = Series>) -> Self {
         Self::new(format!("{} over {}", y.label, x.label), [Panel::new("", x, y, series)])
     }
 
@@ -276,14 +273,14 @@ impl Chart {
 
     /// Draws the chart for a page, light or dark.
     #[must_use]
-    pub fn svg(&self) -> String {
+    pub(crate) fn svg(&self) -> String {
         layout::draw(self, &self.note, &Medium::SCREEN).svg(&self.title, &self.note)
     }
 
     /// Makes `NAME.svg`, `NAME.csv`, and with [`HAS_PDF`] `NAME.pdf` for one column and `NAME-wide.pdf` for two.
     /// A note becomes `NAME.caption.tex`.
     #[must_use]
-    pub fn files(&self, name: &str) -> Vec<Output> {
+    pub(crate) fn files(&self, name: &str) -> Vec<Output> {
         [vec![self.svg_file(name)], self.files_beside_svg(name)].concat()
     }
 

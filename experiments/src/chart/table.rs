@@ -33,7 +33,7 @@ const SIZES: [Size; 3] = [
 
 /// A table of formatted values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Table {
+pub(crate) struct Table {
     /// Heads of the columns.
     pub columns: Vec<String>,
     /// Number of columns at the left that name the row. The others hold numbers.
@@ -53,7 +53,7 @@ pub struct Table {
 impl Table {
     /// Makes a table without rows.
     #[must_use]
-    pub fn new(name_count: usize, columns: impl IntoIterator<Item: Into<String>>) -> Self {
+    pub(crate) fn new(name_count: usize, columns: impl IntoIterator<Item: Into<String>>) -> Self {
         Self {
             columns: columns.into_iter().map(Into::into).collect(),
             name_count,
@@ -63,7 +63,7 @@ impl Table {
 
     /// Formats the table for a terminal.
     #[must_use]
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let printable = |cell: &String, is_winner: bool| {
             let mark = if self.highlighted.contains(cell) {
                 "▶ "
@@ -116,7 +116,7 @@ impl Table {
 
     /// Makes `NAME.tex`: a `tabular` to `\input` in a float, in the largest size of text that fits.
     #[must_use]
-    pub fn latex(&self, name: &str) -> Output {
+    pub(crate) fn latex(&self, name: &str) -> Output {
         let room = if self.wideness().is_some() { PAGE } else { COLUMN };
         let size = SIZES.into_iter().find(|&it| self.width(it) <= room).unwrap_or(SIZES[2]);
         let sides: String = (0..self.columns.len())

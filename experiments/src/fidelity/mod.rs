@@ -11,7 +11,6 @@
 //!
 //! `play` holds a replay of any trace against a live cell. Both reach the cell by `borgcfg`.
 
-pub(crate) mod borgcfg;
 pub mod play;
 pub mod real;
 

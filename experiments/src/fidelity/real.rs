@@ -8,8 +8,8 @@ use anyhow::{Context, ensure};
 use serde::Deserialize;
 use tempfile::TempDir;
 
-use super::borgcfg::{Borgcfg, output_of};
 use super::{ENDED, Machines, Moment, SAMPLE_EVERY_MS, Side, Workload, usage_by_job};
+use crate::borgcfg::{Borgcfg, output_of};
 use crate::interrupt::{Unfinished, is_interrupted, sleep_until};
 
 /// User who submits the jobs.

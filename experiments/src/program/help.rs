@@ -11,11 +11,6 @@ pub(super) const LAYOUT: Layout = Layout {
             common: "gather work schema paper fidelity ablation",
             other: "",
         },
-        Group {
-            heading: "Earlier commands, for which you can use `run` or `benchmark`",
-            common: "replay compare gpu gap",
-            other: "",
-        },
     ],
     options: fauxmaster::program::help::option_groups,
     examples: &[

@@ -1,15 +1,12 @@
-//! The `experiments` program. `run`, `benchmark` and `paper` do studies, `compare`, `gpu` and `replay` write reports,
-//! `verify` checks that either can be reproduced, `gap`, `ablation` and `fidelity` print a table.
+//! The `experiments` program. `run`, `benchmark` and `paper` do studies, `verify` checks that a study can be reproduced,
+//! and `ablation` and `fidelity` print a table.
 //!
 //! Exit codes: 0 done; 1 runs are missing, or the report cannot be reproduced; 2 bad input, which is explained in one
 //! line on standard error before anything is written; 130 after ctrl-c.
 #![expect(clippy::print_stderr, reason = "a program's output is its job")]
 
-mod gap;
 mod help;
 pub mod interpreter;
-mod replay_summary;
-mod report;
 mod study;
 mod terminal;
 mod traces;
@@ -24,26 +21,15 @@ use anyhow::Context;
 use clap::{Parser, Subcommand};
 use fauxmaster::Start;
 use fauxmaster::args::TraceArgs;
-use fauxmaster::detail::DetailArgs;
 use fauxmaster::kube::config::policy_by_name;
 use signal_hook::consts::{SIGHUP, SIGTERM};
 
-pub(crate) use self::report::run_replays;
-pub use self::report::{Compared, Comparison, ReportArgs, compare};
-use self::report::{answer, compare_beside, gpu};
-use self::terminal::with_progress;
-pub use self::verify::{compare_again, verify};
+use self::terminal::{answer, with_progress};
 use crate::ablation::{AblationOptions, ablation};
-pub use crate::compat::{replay, replay_with};
 use crate::fidelity::play::{FidelityArgs, Serve, Served};
 use crate::fidelity::real::LocalCell;
 use crate::fidelity::{self, Model, Workload};
-use crate::gpu::GpuFlags;
 use crate::interrupt;
-use crate::plan::CompareFlags;
-use crate::replay::ReplayPlan;
-use crate::replay::design::ReplayDesign;
-use crate::study::runner::EngineArgs;
 
 /// Run studies, compare scheduling policies and reproduce papers.
 #[derive(Debug, Parser)]
@@ -70,15 +56,13 @@ enum Command {
     Run(study::RunArguments),
     /// Rank placement policies on a suite of workloads
     ///
-    /// Policies are ranked by the machines that they need and, with --suite v3, by overload and delay. The command writes
+    /// Policies are ranked by the machines that they need, by overload and by delay. The command writes
     /// CSV files, LaTeX tables and an HTML report. It skips and lists the cases whose trace is not in the data folder.
     ///
     /// A benchmark is a study: repeat the command to resume it, and use `gather` and `verify` on its folder.
-    #[command(
-        after_help = "Examples:\n  experiments benchmark --suite v3 --quick --out out/benchmark\n  \
-        experiments benchmark --suite v3 --policies shape-fit-2,kube-1.34 --out out/benchmark\n\n\
-        Exit codes: 0 done, 1 runs or a control have failed, 2 bad input"
-    )]
+    #[command(after_help = "Examples:\n  experiments benchmark --quick --out out/benchmark\n  \
+        experiments benchmark --policies shape-fit-2,kube-1.34 --out out/benchmark\n\n\
+        Exit codes: 0 done, 1 runs or a control have failed, 2 bad input")]
     Benchmark(study::BenchmarkArguments),
     /// Show why a policy loses a case of a benchmark or study
     ///
@@ -95,7 +79,7 @@ enum Command {
     /// The list gives each trace's licence, URL and checksum.
     #[command(after_help = "Example:\n  experiments traces --download alibaba-dlrm-2025")]
     Traces(traces::Arguments),
-    /// Reproduce the figures of the Borg or Omega paper
+    /// Reproduce the figures of the Borg, Omega or FGD paper
     ///
     /// The figures come from study files that you can copy and change.
     #[command(after_help = "Example:\n  experiments paper borg --quick --out out/borg")]
@@ -117,37 +101,6 @@ enum Command {
         #[arg(value_name = "FILE")]
         bundle: PathBuf,
     },
-    /// Compare policies by the machines they need (cell compaction)
-    ///
-    /// Writes an HTML report, figures, tables and a manifest.
-    #[command(after_help = "Example:\n  experiments compare --trace google-2011-t0 \
-        --policies borg-hybrid,best-fit,kube-1.34 \\\n    --systems borg-hybrid,kube-1.34 \
-        --trials 5 --out out/demo")]
-    Compare(CompareCommand),
-    /// Compare policies by GPU allocation and fragmentation
-    ///
-    /// Under each policy, arriving tasks fill the cell's GPUs. The report shows how much GPU capacity is allocated,
-    /// and how much is left in unusable fragments.
-    #[command(
-        after_help = "Example:\n  experiments gpu --trace openb:nodes.csv,pods.csv --seeds 10 \
-        --out out/gpu"
-    )]
-    Gpu(GpuCommand),
-    /// Compare policies or queue disciplines by replaying a trace
-    ///
-    /// Writes a report on waiting, evictions and how full the cell is.
-    #[command(
-        after_help = "Examples:\n  experiments replay --policies shape-fit-2,kube-1.34 --out out/replay\n  \
-        experiments replay --trace dump.txt --cluster infer --queue fcfs,easy,fair-share --out out/queues"
-    )]
-    Replay(Box<ReplayCommand>),
-    /// Explain why Borg and Kubernetes need different machine counts
-    ///
-    /// Splits the difference into the effects of scoring, queue order and resource reclamation.
-    #[command(
-        after_help = "Example:\n  experiments gap --trace part:1000:google-2011-t0 --figure reclamation.svg"
-    )]
-    Gap(gap::Arguments),
     /// Measure the effect of each scheduler speed-up
     ///
     /// Packs a cell with each speed-up turned off in turn (Borg paper, §3.4).
@@ -166,7 +119,7 @@ enum Command {
         experiments fidelity --runs 3"
     )]
     Fidelity(Box<FidelityCommand>),
-    /// Rerun a study or report and check that the data is identical
+    /// Rerun a study and check that the data is identical
     ///
     /// The data is compared byte for byte. Figures that differ only in how they are drawn are listed, but do not fail
     /// the check. If the trace has a relative path, run this command from the working directory of the original run.
@@ -175,44 +128,6 @@ enum Command {
         1 some is not, 2 there is no manifest or the trace has changed"
     )]
     Verify(VerifyCommand),
-}
-
-#[derive(Debug, clap::Args)]
-struct CompareCommand {
-    #[command(flatten)]
-    flags: CompareFlags,
-    #[command(flatten)]
-    report: ReportArgs,
-    /// Include the `experiments gpu` report from this folder
-    #[arg(long, value_name = "DIR")]
-    gpu_report: Option<PathBuf>,
-    #[command(flatten)]
-    engine: EngineArgs,
-}
-
-#[derive(Debug, clap::Args)]
-struct GpuCommand {
-    #[command(flatten)]
-    flags: GpuFlags,
-    #[command(flatten)]
-    report: ReportArgs,
-    /// Add a link to another page, relative to the output folder
-    #[arg(long, value_name = "LINK")]
-    related: Option<String>,
-    #[command(flatten)]
-    engine: EngineArgs,
-}
-
-#[derive(Debug, clap::Args)]
-struct ReplayCommand {
-    #[command(flatten)]
-    design: ReplayDesign,
-    #[command(flatten)]
-    detail: DetailArgs,
-    #[command(flatten)]
-    report: ReportArgs,
-    #[command(flatten)]
-    engine: EngineArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -253,7 +168,7 @@ struct AblationCommand {
 
 #[derive(Debug, clap::Args)]
 struct VerifyCommand {
-    /// Output folder of the study or report
+    /// Output folder of the study or benchmark
     #[arg(value_name = "DIR")]
     folder: PathBuf,
     /// Rerun only N of a study's runs, and check its files by their hashes
@@ -285,22 +200,6 @@ fn exit_code(is_yes: bool) -> ExitCode {
 /// Runs a command. Returns false if runs are missing, or a report could not be reproduced.
 fn run(command: Command) -> anyhow::Result<bool> {
     match command {
-        Command::Compare(CompareCommand { flags, report, gpu_report, engine }) => {
-            compare_beside(gpu_report.as_deref(), flags, &report, &engine)?;
-        }
-        Command::Gpu(GpuCommand { flags, report, related, engine }) => {
-            gpu(flags, &report, related.as_deref(), &engine)?;
-        }
-        Command::Replay(command) => {
-            let ReplayCommand { design, detail, report, engine } = *command;
-            run_replays(
-                &ReplayPlan::of_design(design.resolved()?)?,
-                &report,
-                &engine,
-                detail.detail(report.json),
-            )?;
-        }
-        Command::Gap(command) => gap::run(&command)?,
         Command::Ablation(command) => run_ablation(&command)?,
         Command::Fidelity(command) => run_fidelity(&command)?,
         Command::Verify(VerifyCommand { folder, sample, threads }) => {

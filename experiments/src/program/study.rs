@@ -11,7 +11,7 @@ use super::terminal::{Bar, print};
 use crate::folder::replace_with_mode;
 use crate::manifest::OwnPolicies;
 use crate::paper::{self, Paper};
-use crate::run::Progress;
+use crate::progress::Progress;
 use crate::study::code::{Call, Code};
 use crate::study::why::WhyArgs;
 use crate::study::{self, BenchmarkArgs, Bundle, Host, Source, Status, StudyArgs, WithPolicy};
@@ -57,6 +57,8 @@ pub(super) struct PaperArguments {
     /// maximum of each published curve.
     #[arg(long, value_name = "FILE")]
     published: Option<PathBuf>,
+    #[command(flatten)]
+    data: study::DataArgs,
     #[command(flatten)]
     args: StudyArgs,
 }
@@ -188,15 +190,15 @@ pub(super) fn benchmark(
 pub(super) fn why(WhyArguments { folder, wanted, json }: &WhyArguments) -> anyhow::Result<()> {
     let explanation = study::why::why(&restore(folder)?, wanted, &Program(Bar::hidden()))?;
     let page = folder.join(&explanation.page);
-    super::report::answer(*json, &explanation, || {
+    super::terminal::answer(*json, &explanation, || {
         format!("{}The page: {}\n", explanation.text, page.display())
     })
 }
 
 pub(super) fn paper(
-    PaperArguments { paper, published, args }: &PaperArguments,
+    PaperArguments { paper, published, data, args }: &PaperArguments,
 ) -> anyhow::Result<bool> {
-    Ok(tell(|host| paper::run(*paper, published.as_deref(), args, host))?.failures.is_empty())
+    Ok(tell(|host| paper::run(*paper, published.as_deref(), data, args, host))?.failures.is_empty())
 }
 
 pub(super) fn gather(

@@ -1,28 +1,17 @@
-//! Output on a terminal: progress, results as they come, and summaries.
-//!
-//! Results go to standard output. Progress goes to standard error, and only if that is a terminal.
-//! Through a pipe a reader gets plain lines.
+//! The output of the program. Results go to standard output. Progress goes to standard error, if that is a terminal.
 
 use std::fmt;
 use std::io::{IsTerminal, Write};
-use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use ::terminal::Table;
 use anyhow::Context;
 use fauxmaster::progress::{Line, long_step};
 use indicatif::{HumanDuration, ProgressBar, ProgressState, ProgressStyle};
+use serde::Serialize;
 
-use crate::answer::detail_of;
-use crate::gpu::results::{GpuResults, Over};
-use crate::number;
-use crate::output::PAGE;
-use crate::plan::TableKind;
-use crate::plot::row_name;
-use crate::results::{self, Results};
-use crate::run::{Progress, RowDone, Run, TableRun};
+use crate::output::json;
+use crate::progress::Progress;
 
 /// Progress bar, shown only if standard error is a terminal. Dropping the bar removes it.
 #[derive(Debug)]
@@ -83,11 +72,6 @@ impl Bar {
         }
     }
 
-    /// Removes the bar.
-    pub(crate) fn clear(&self) {
-        self.bar.iter().for_each(ProgressBar::finish_and_clear);
-    }
-
     /// Hides the bar while `print` prints something.
     pub(crate) fn aside<T>(&self, print: impl FnOnce() -> T) -> T {
         match &self.bar {
@@ -121,49 +105,6 @@ pub(crate) fn with_progress<T>(
     work(&|progress| bar.show(progress))
 }
 
-/// Printer of rows: shows the machines that a row needs as soon as they are known, one line each.
-/// The tables have to wait for the last row, because they compare every row with the best.
-#[derive(Debug)]
-pub(crate) struct RowPrinter {
-    trials: usize,
-    has_begun: AtomicBool,
-}
-
-impl RowPrinter {
-    /// Starts a printer for rows of `trials` trials.
-    pub(crate) fn new(trials: usize) -> Self {
-        Self { trials, has_begun: AtomicBool::new(false) }
-    }
-
-    /// Prints a row, and a heading before the first one.
-    pub(crate) fn print(&self, done: RowDone<'_>) {
-        let mut text = String::new();
-        if !self.has_begun.swap(true, Ordering::Relaxed) {
-            let trials = number::counted(self.trials, "trial");
-            text.push_str(&format!("Machines needed (90th percentile of {trials}), row by row:\n"));
-        }
-        text.push_str(&row_line(done));
-        // An error is ignored here, because the summary meets and reports it, too.
-        let _ = print(text.as_bytes());
-    }
-}
-
-/// Formats a row: ` 13,420  borg-hybrid, by limits`.
-fn row_line(done: RowDone<'_>) -> String {
-    let row = done.row;
-    let what = detail_of(done.table, row.system, row.accounting.name());
-    let what = what.unwrap_or(match done.table {
-        TableKind::Limits => "by limits",
-        TableKind::Reclaimed => "by its own rules",
-    });
-    let again = if done.is_again {
-        " (run again, because another row needs more copies of the cell)"
-    } else {
-        ""
-    };
-    format!("{:>8}  {}, {what}{again}\n", number::count(done.compact.machines_p90), row.policy)
-}
-
 /// Prints to standard output. It is no error if the reader has closed the pipe.
 pub(crate) fn print(bytes: &[u8]) -> anyhow::Result<()> {
     match std::io::stdout().write_all(bytes) {
@@ -174,89 +115,13 @@ pub(crate) fn print(bytes: &[u8]) -> anyhow::Result<()> {
     }
 }
 
-/// Writes the summary of the GPU experiment.
-pub(crate) fn gpu_summary(results: &GpuResults, out: &Path, seconds: f64) -> String {
-    let until = results.method.until_percent;
-    let mut shown = ::terminal::table([
-        "policy".to_owned(),
-        "allocated at 100 %".to_owned(),
-        "fragments of free GPU".to_owned(),
-        format!("allocated at {until} %"),
-        "fragments of free GPU".to_owned(),
-    ]);
-    let text = |over: Over| {
-        let [mean, min, max] = [over.mean, over.min, over.max].map(|v| number::percent(v, 1));
-        format!("{mean} ({min} to {max})")
-    };
-    for row in &results.rows {
-        let (full, end) = (row.at(100), row.at(until as usize));
-        let mut cells = vec![row.policy.clone()];
-        let numbers =
-            [full.allocated, full.fragment_rate, end.allocated, end.fragment_rate].map(text);
-        cells.extend(numbers);
-        shown.add_row(cells);
-    }
-    format!(
-        "{shown}\n\nMean over {} (lowest to highest), {} s; the page: {}\n",
-        number::counted(results.method.seeds, "seed"),
-        number::decimal(seconds, 1),
-        out.join(PAGE).display()
-    )
-}
-
-/// Writes the summary of a comparison.
-pub(crate) fn summary(run: &Run, results: &Results, out: &Path, seconds: f64) -> String {
-    let mut text = String::new();
-    for (table, measured) in results.tables.iter().zip(&run.tables) {
-        let title = match table.kind {
-            TableKind::Limits => "By limits, one queue for all: compares scores alone",
-            TableKind::Reclaimed => "By their own rules: compares systems",
-        };
-        text.push_str(&format!("{title}\n{}\n\n", summary_table(table, measured)));
-    }
-    for answer in &results.answers {
-        text.push_str(&format!("{}\n", answer.sentence));
-    }
-    text.push_str(&format!(
-        "\n{} per row, seed {}, {} s; the page: {}\n",
-        number::counted(results.method.trials, "trial"),
-        results.method.seed,
-        number::decimal(seconds, 1),
-        out.join(PAGE).display()
-    ));
-    text
-}
-
-fn summary_table(table: &results::Table, measured: &TableRun) -> Table {
-    let mut shown = ::terminal::table([
-        "policy",
-        "machines",
-        "over best",
-        "over bound",
-        "pending",
-        "stranded CPU",
-        "RAM",
-        "decisions/s",
-    ]);
-    for (row, measured) in table.rows.iter().zip(&measured.rows) {
-        let stranded = |resource| {
-            row.pack
-                .stranding
-                .get(resource)
-                .map_or("–".to_owned(), |&share| number::percent(share, 1))
-        };
-        shown.add_row([
-            row_name(table, row),
-            number::count(row.machines.p90),
-            number::signed_percent(row.overhead_over_best, 1),
-            number::signed_percent(row.gap_to_bound, 1),
-            number::count(row.pack.pending_count),
-            stranded("cpu"),
-            stranded("ram"),
-            number::decimal(measured.pack.decisions_per_second, 0),
-        ]);
-    }
-    shown
+/// Prints the results as JSON, or else as a text.
+pub(super) fn answer(
+    is_json: bool,
+    results: &impl Serialize,
+    text: impl FnOnce() -> String,
+) -> anyhow::Result<()> {
+    print(&if is_json { json(results) } else { text().into_bytes() })
 }
 
 #[cfg(test)]

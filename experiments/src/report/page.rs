@@ -3,16 +3,13 @@
 //! In: a [`Page`] with an experiment's own content, and the report's [`Provenance`]. Out: HTML in the layout of
 //! `templates/layout.html`. The macros in `templates/parts.html` show figures and tables.
 
-use std::collections::BTreeMap;
-
 use minijinja::Value;
 use minijinja::value::Serde;
 use serde::Serialize;
 
 use super::Provenance;
-use super::template::{class_of, environment, style};
+use super::template::{environment, style};
 use crate::output::{Output, PAGE};
-use crate::plot::Figure;
 
 /// The maximum length of a list of warnings, missing runs or input files on a page.
 pub(crate) const LINES_MAX: usize = 20;
@@ -22,8 +19,6 @@ pub(crate) const LINES_MAX: usize = 20;
 pub(crate) struct Page {
     template: &'static str,
     values: Value,
-    /// The command that writes the report, without `--out`. `None` for a study, whose folder holds its definition.
-    pub command: Option<String>,
     /// The warnings without which the results would mislead. The layout shows them below the title.
     pub warnings: Vec<String>,
     pub missing_runs: Vec<MissingRun>,
@@ -42,28 +37,16 @@ impl Page {
         Self {
             template,
             values: Value::from(Serde(values)),
-            command: None,
             warnings: Vec::new(),
             missing_runs: Vec::new(),
         }
     }
 
-    /// Sets the command that writes the report, which is given without `--out`.
-    pub(crate) fn written_by(self, command: String) -> Self {
-        Self { command: Some(command), ..self }
-    }
-
-    /// Renders the page. The template finds each of the `figures` as `figures[FILE_NAME]`.
-    pub(crate) fn html(&self, figures: &[Figure], provenance: &Provenance<'_>) -> String {
-        let figures: BTreeMap<&str, ShownFigure> =
-            figures.iter().map(|figure| (figure.name.as_str(), figure.into())).collect();
-
+    fn html(&self, provenance: &Provenance<'_>) -> String {
         let mut environment = environment();
         environment.add_global("style", style());
         environment.add_global("lines_max", LINES_MAX);
-        environment.add_global("figures", Serde(figures));
         environment.add_global("provenance", Serde(provenance));
-        environment.add_global("command", Serde(&self.command));
         environment.add_global("top_warnings", Serde(&self.warnings));
         environment.add_global("missing_runs", Serde(&self.missing_runs));
         environment
@@ -76,8 +59,8 @@ impl Page {
     }
 
     /// Renders the page as the file `index.html`. It states times, so verification ignores it.
-    pub(crate) fn output(&self, figures: &[Figure], provenance: &Provenance<'_>) -> Output {
-        let bytes = self.html(figures, provenance).into_bytes();
+    pub(crate) fn output(&self, provenance: &Provenance<'_>) -> Output {
+        let bytes = self.html(provenance).into_bytes();
         Output { name: PAGE.to_owned(), bytes, deterministic: false }
     }
 }
@@ -97,27 +80,5 @@ impl ShownFigure {
             svg: String::from_utf8_lossy(&files.first()?.bytes).into_owned(),
             files: files.iter().map(|file| file.name.clone()).collect(),
         })
-    }
-}
-
-impl From<&Figure> for ShownFigure {
-    fn from(figure: &Figure) -> Self {
-        Self { svg: figure.svg.clone(), files: vec![figure.name.clone()] }
-    }
-}
-
-/// A policy as the macro `legend` shows it.
-#[derive(Debug, Serialize)]
-pub(crate) struct ShownPolicy {
-    name: String,
-    about: String,
-    /// The CSS class of the policy's colour.
-    colour: String,
-}
-
-impl ShownPolicy {
-    /// Describes a policy, in the colour that it has in the figures. `about` has no full stop.
-    pub(crate) fn new(name: &str, about: &str) -> Self {
-        Self { name: name.to_owned(), about: about.to_owned(), colour: class_of(name) }
     }
 }

@@ -3,9 +3,7 @@
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior};
 
-use crate::chart::look::Look;
 use crate::number;
-use crate::svg::{Colour, POLICY_COLOUR_COUNT};
 
 /// The figures' colours as CSS variables, for light and dark colour schemes. The live cell's page reads the same file.
 const COLOURS: &str = include_str!("../../templates/colours.css");
@@ -36,21 +34,12 @@ pub(crate) fn style() -> String {
     format!("{}\n{}", COLOURS.trim_end(), include_str!("../../templates/page.css"))
 }
 
-/// Returns the CSS class of a policy's colour.
-pub(crate) fn class_of(policy: &str) -> String {
-    match Look::of_policy(policy).colour {
-        Colour::Policy(index) => format!("c{}", index % POLICY_COLOUR_COUNT),
-        Colour::Ground | Colour::Ink | Colour::Muted | Colour::Grid | Colour::Shade => {
-            "c0".to_owned()
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::fmt::Write as _;
 
     use super::*;
+    use crate::svg::{Colour, POLICY_COLOUR_COUNT};
 
     #[test]
     fn the_style_sheet_has_the_colours_of_the_figures() {

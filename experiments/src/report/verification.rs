@@ -1,6 +1,6 @@
-//! The verification of a report of any kind: its folder is compared with a repetition of its runs.
+//! The verification of a report: its folder is compared with a repetition of its runs.
 //!
-//! In: a [`Repetition`], which `study::repeat` or [`repeat`](super::repeat) has made. Out: a [`Verification`].
+//! In: a [`Repetition`], which `study::repeat` has made. Out: a [`Verification`].
 //! Nothing is written. [`crate::verify`] has the rules for a single file.
 
 use std::path::Path;
@@ -17,7 +17,7 @@ pub(crate) struct Repetition {
     pub listed: Vec<OutputEntry>,
     /// The deterministic files of the new runs. `None` if only a sample of the runs was repeated.
     pub outputs: Option<Vec<Output>>,
-    /// Each repeated run compared with its stored results. Only a study stores its results run by run.
+    /// Each repeated run compared with its stored results.
     pub runs: Vec<Check>,
 }
 
@@ -61,6 +61,12 @@ pub(crate) fn note_other_commit(commit: &str, note: &dyn Fn(&str)) {
 }
 
 impl Verification {
+    /// Takes the outcomes of files whose runs were not repeated.
+    pub(crate) fn of_files(outcomes: Vec<(String, Outcome)>) -> Self {
+        let files = outcomes.into_iter().map(|(name, outcome)| Check { name, outcome });
+        Self { files: files.collect(), runs: Vec::new() }
+    }
+
     /// Iterates over the files, and then over the runs.
     pub(crate) fn checks(&self) -> impl Iterator<Item = &Check> {
         self.files.iter().chain(&self.runs)

@@ -5,16 +5,15 @@
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf, absolute};
-use std::sync::OnceLock;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::host::Host;
 use super::inputs::or_stored_in;
 use super::lab::Lab;
 use super::plan::{VERSION, read_json};
-use super::runner::{Job, Origin, What};
+use super::runner::{Job, Origin};
 use super::store::{Record, Store};
 use crate::folder::replace;
 use crate::manifest::OwnPolicies;
@@ -67,10 +66,7 @@ impl Bundling {
     ) -> anyhow::Result<Vec<Written>> {
         let mut units = units.to_vec();
         // A process reads each of its traces.
-        units.sort_by_key(|unit| match &unit.what {
-            What::Configuration(request, _) => Some(&request.trace),
-            What::Part(_) => None,
-        });
+        units.sort_by_key(|unit| &unit.request.trace);
         let size = self.size.map_or(units.len().saturating_sub(1).isqrt() + 1, NonZeroUsize::get);
         let one = |units: &[&Job]| {
             let bundle = Bundle {
@@ -123,27 +119,18 @@ impl Bundle {
             (Lab::new(host, &self.folder)?, Store { folder: self.folder.clone() });
         lab.substitute = or_stored_in(&self.folder, lab.substitute);
         let is_there = std::env::set_current_dir(&self.directory);
-        let preset = OnceLock::new();
-        let run = |what: &What| {
+        let run = |job: &Job| {
             ensure!(is_there.is_ok(), "this machine has no folder `{}`", self.directory.display());
             ensure!(
                 lab.program == self.origin.program,
                 "the program has changed since the study was planned"
             );
-            match what {
-                What::Configuration(stored, seed) => {
-                    let request = lab.again(stored)?;
-                    ensure!(
-                        request.hash == stored.hash,
-                        "a policy's file or package has changed since the study was planned"
-                    );
-                    Record::of(&lab, &request, *seed)
-                }
-                What::Part(part) => {
-                    let read = preset.get_or_init(|| crate::presets::read(&self.origin));
-                    read.as_ref().map_err(|error| anyhow!("{error:#}"))?.run_part(part)
-                }
-            }
+            let request = lab.again(&job.request)?;
+            ensure!(
+                request.hash == job.request.hash,
+                "a policy's file or package has changed since the study was planned"
+            );
+            Record::of(&lab, &request, job.seed)
         };
         let mut left: Vec<&Job> =
             self.jobs.iter().filter(|it| store.read(&it.id).is_none()).collect();
@@ -152,14 +139,15 @@ impl Bundle {
         // A task sees all cores of its machine, whatever it was given.
         let given = std::env::var("SLURM_CPUS_PER_TASK").ok().and_then(|count| count.parse().ok());
         let pool = Pool::new(self.threads.or(given).or(Some(NonZeroUsize::MIN)))?;
-        let done = pool.each(&left, |Job { id, name, what }| {
+        let done = pool.each(&left, |job| {
+            let Job { id, name, .. } = job;
             if let Some(most) = self.attempts {
                 if store.attempts(id) >= most {
                     return Ok(false);
                 }
                 store.count_attempt(id)?;
             }
-            match run(what) {
+            match run(job) {
                 Ok(record) => store.write(id, &record).map(|()| true),
                 Err(error) => {
                     host.note(&format!("FAILED {name}: {error:#}"));

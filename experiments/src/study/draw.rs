@@ -308,6 +308,10 @@ impl Painter<'_> {
             (Kind::Lines | Kind::Bars, Some(factor), _) => {
                 (each(Self::over_factor), self.places("x", factor).1, values(self, "y"))
             }
+            (Kind::Lines, None, Form::OverDemand) => {
+                let demand = "GPUs requested (% of the capacity)".to_owned();
+                (each(Self::curve), self.axis("x", demand), values(self, "y"))
+            }
             (Kind::Lines | Kind::Bars, None, _) => {
                 (each(Self::curve), self.axis("x", HOURS.to_owned()), values(self, "y"))
             }

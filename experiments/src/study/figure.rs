@@ -312,7 +312,7 @@ impl Layout {
         let form = first.quantity.form;
         let is_curve = matches!(
             (kind, form),
-            (Kind::Lines, Form::OverTime)
+            (Kind::Lines, Form::OverTime | Form::OverDemand)
                 | (Kind::Cdf, Form::Distribution(_))
                 | (Kind::Gantt, Form::Schedule)
         );

@@ -30,7 +30,7 @@ pub(super) struct Study {
     pub title: Option<String>,
     /// An introductory paragraph below the report's title.
     pub about: Option<String>,
-    /// The `fauxmaster` command that each run executes.
+    /// The `fauxmaster` command that each run executes, or `inflate` for the arrivals of the FGD paper.
     pub run: Run,
     /// Command options for all runs, without the leading `--`. In a value, ${NAME} is replaced by the run's level of
     /// the factor NAME, and ${seed} by the run's seed.
@@ -151,17 +151,18 @@ pub(crate) enum Run {
     Replay,
     Pack,
     Compact,
+    Inflate,
 }
 
 impl Run {
-    pub(super) const ALL: [Self; 3] = [Self::Replay, Self::Pack, Self::Compact];
+    pub(super) const ALL: [Self; 4] = [Self::Replay, Self::Pack, Self::Compact, Self::Inflate];
 
     pub(super) const fn command(self) -> Command {
-        [Command::Replay, Command::Pack, Command::Compact][self as usize]
+        [Command::Replay, Command::Pack, Command::Compact, Command::Inflate][self as usize]
     }
 
     pub(super) const fn name(self) -> &'static str {
-        ["replay", "pack", "compact"][self as usize]
+        ["replay", "pack", "compact", "inflate"][self as usize]
     }
 }
 

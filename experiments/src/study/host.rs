@@ -11,7 +11,7 @@ use fauxmaster::policy_files;
 
 use super::code::{Call, Code};
 use crate::manifest::OwnPolicies;
-use crate::run::Progress;
+use crate::progress::Progress;
 
 /// What a study needs from the program that runs it.
 pub trait Host: Debug + Sync {

@@ -69,6 +69,7 @@ impl Request {
             ["--load=", "--cells=", "--transform=cells"].iter().any(|name| it.starts_with(name))
         };
         match (self.resample, self.is_generated) {
+            _ if self.run == Run::Inflate => Variation::Replications,
             (true, true) => Variation::Replications,
             (true, false) => Variation::Resamples,
             (false, _) if self.arguments.iter().any(draws) => Variation::Splits,

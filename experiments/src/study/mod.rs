@@ -9,7 +9,7 @@
 //!   `variables`: whether a factor that is used as `${NAME}` also sets an option.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
-//! - `runner`: does the runs of studies and of presets. `bundle`, `submission` and `on_cell`: in other processes.
+//! - `runner`: does the runs. `bundle`, `submission` and `on_cell`: in other processes.
 //! - `results`: statistics and CSV. `view`, `figure`, `draw`, `gantt` and `table`: what is shown;
 //!   `labels` and `caption`: in which words. `looks`: in which colours.
 //! - `metrics`: which metrics there are. `cautions`, `confounders` and `traps`: what stands above the results.
@@ -42,7 +42,7 @@ pub mod reads;
 mod received;
 mod report;
 mod results;
-pub(crate) mod runner;
+mod runner;
 mod schema;
 mod store;
 mod submission;
@@ -56,7 +56,6 @@ pub mod why;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use anyhow::ensure;
 use serde::Serialize;
 
 use self::benchmark::Benchmark;
@@ -71,10 +70,9 @@ use self::reads::ToDo;
 use self::received::Received;
 use self::report::{Files, Manifest};
 use self::results::Records;
-use self::runner::{EngineArgs, Folder, Job, Pending, Runner, What};
+use self::runner::{Folder, Job, Pending, Runner};
 pub use self::schema::schema;
-pub(crate) use self::store::Record;
-use self::store::Store;
+use self::store::{Record, Store};
 pub(crate) use self::verify::repeat;
 pub use self::verify::{own_policies, verify};
 use crate::chart::HAS_PDF;
@@ -210,8 +208,7 @@ fn run_from(
     args: &StudyArgs,
     host: &dyn Host,
 ) -> anyhow::Result<Status> {
-    let engine = EngineArgs::from(args);
-    engine.check(!args.dry_run)?;
+    args.check_engine()?;
     let (mut lab, store) = (Lab::new(host, &args.out)?, Store { folder: args.out.clone() });
     if let Some(received) = received {
         lab.substitute = inputs::or_stored_in(&received.folder, lab.substitute);
@@ -237,7 +234,7 @@ fn run_from(
     };
     report::check(&args.out, &plan)?;
     let jobs = plan.jobs();
-    let may_check = !args.dry_run && !engine.delegates();
+    let may_check = !args.dry_run && !args.delegates();
     let taken_over = received
         .map(|received| received.runs_for(&plan, &store, &lab, may_check))
         .unwrap_or_default();
@@ -269,7 +266,7 @@ fn run_from(
         );
         return Ok(status);
     }
-    let folder = Folder::open(&args.out, plan.origin(), engine, host)?;
+    let folder = Folder::open(&args.out, plan.origin(), args, host)?;
     taken_over.iter().try_for_each(|(id, record)| store.write(id, record))?;
     outdated.values().flatten().try_for_each(|job| store.remove(&job.id))?;
     replace(&args.out.join(PLAN), &plan.bytes())?;
@@ -283,14 +280,11 @@ fn run_from(
     if args.print_commands && missing.is_empty() {
         return Ok(status);
     }
-    let runner = Runner::new(host.threads(args.threads), Some(folder))?;
+    let runner = Runner::new(host.threads(args.threads), folder)?;
     if !runner.delegates() {
         lab.check_memory(runner.pool.thread_count().min(missing.len()))?;
     }
-    let ran = runner.run(&jobs, &|it| host.progress(it), |at| match &jobs[at].what {
-        What::Configuration(request, seed) => Record::of(&lab, request, *seed),
-        What::Part(_) => unreachable!("a plan has configurations"),
-    });
+    let ran = runner.run(&jobs, |job| Record::of(&lab, &job.request, job.seed));
     // The computer that submits to Slurm is not there to do runs.
     let lab = (!runner.delegates()).then_some(&lab);
     runner.pool.install(|| conclude(&plan, &store, &jobs, ran, status, host, lab))
@@ -301,18 +295,13 @@ fn run_from(
 /// # Errors
 /// If the folder holds no study, Slurm cannot be asked, or files cannot be written.
 pub fn gather(folder: &Path, waits: bool, host: &dyn Host) -> anyhow::Result<Status> {
-    ensure!(
-        is_study(folder) || !folder.join(crate::presets::UNFINISHED).exists(),
-        "`{}` has the runs of `compare`, `replay`, `gap` or `gpu`: give the same command again",
-        folder.display()
-    );
     let (plan, store) = (Plan::read(folder)?, Store { folder: folder.to_owned() });
-    let runner = Runner::new(None, Some(Folder::gather(folder, plan.origin(), waits, host)?))?;
+    let runner = Runner::new(None, Folder::gather(folder, plan.origin(), waits, host)?)?;
     report::check(folder, &plan)?;
     let jobs = plan.jobs();
     let reused_count = jobs.iter().filter(|job| store.read(&job.id).is_some()).count();
     let status = Status { run_count: jobs.len(), reused_count, ..Status::default() };
-    let ran = runner.run(&jobs, &|_| (), |_| unreachable!("gathering does no run"));
+    let ran = runner.run(&jobs, |_| unreachable!("gathering does no run"));
     conclude(&plan, &store, &jobs, ran, status, host, None)
 }
 

@@ -9,7 +9,7 @@ use cell::live::view::cause::Cause;
 use serde::{Deserialize, Serialize};
 
 use super::host::Host;
-use crate::fidelity::borgcfg::Borgcfg;
+use crate::borgcfg::Borgcfg;
 use crate::shell::quoted;
 
 /// Time after which the user is told that none of an array's tasks is running.

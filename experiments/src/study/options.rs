@@ -154,7 +154,7 @@ impl Known {
     }
 }
 
-/// Whether a run takes several values. Those with a delimiter are for `experiments replay`.
+/// Whether a run takes several values. An option with a delimiter takes its list as one value.
 fn repeats(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Append) && arg.get_value_delimiter().is_none()
 }

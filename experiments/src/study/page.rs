@@ -67,6 +67,5 @@ pub(super) fn provenance<'a>(
         commit: &manifest.commit,
         program: Some(&manifest.program),
         facts: vec![Fact { term: "Runs", text: runs }],
-        ..Provenance::default()
     }
 }

@@ -19,7 +19,7 @@ use super::file::{Compare, Mistake, Notes, Run, Source, Study, mistake};
 use super::inputs::{FRAMES, Input};
 use super::lab::{Lab, Refusal, Request, Variation};
 use super::options::Known;
-use super::runner::{Job, Origin, What};
+use super::runner::{Job, Origin};
 use super::{figure, labels, table, view};
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
@@ -141,23 +141,18 @@ impl Plan {
 
     /// Returns the same for the runner.
     pub(super) fn jobs(&self) -> Vec<Job> {
-        let job = |unit: Unit<'_>| {
-            let (name, what) =
-                (unit.name(), What::Configuration(unit.request().clone(), unit.seed));
-            Job { id: unit.id, name, what }
+        let job = |unit: Unit<'_>| Job {
+            name: unit.name(),
+            request: unit.request().clone(),
+            seed: unit.seed,
+            id: unit.id,
         };
         self.units().into_iter().map(job).collect()
     }
 
     pub(super) fn origin(&self) -> Origin {
         let (program, own_policies) = (self.program.clone(), self.own_policies.clone());
-        Origin {
-            plan: sha256(&self.bytes()),
-            program,
-            own_policies,
-            code: self.code.clone(),
-            preset: None,
-        }
+        Origin { plan: sha256(&self.bytes()), program, own_policies, code: self.code.clone() }
     }
 
     pub(super) fn bytes(&self) -> Vec<u8> {

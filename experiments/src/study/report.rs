@@ -183,8 +183,7 @@ pub(super) fn check(folder: &Path, plan: &Plan) -> anyhow::Result<()> {
     if !keys.is_some_and(is_plan) {
         ensure!(
             names_in(folder).is_empty(),
-            "`{shown}` is not empty and holds no study, but {}; choose another folder",
-            crate::folder::contents(folder)
+            "`{shown}` is not empty and holds no study; choose another folder"
         );
         return Ok(());
     }
@@ -377,7 +376,7 @@ impl Files {
             outputs: outputs.iter().map(OutputEntry::from).collect(),
         };
         let provenance = page::provenance(plan, records, &manifest, folder);
-        let page = page::content(plan, &self, &manifest).output(&[], &provenance);
+        let page = page::content(plan, &self, &manifest).output(&provenance);
         manifest.outputs.push(OutputEntry::from(&page));
         outputs.push(page);
         let earlier = Manifest::read(folder).map(|it| it.outputs).unwrap_or_default();

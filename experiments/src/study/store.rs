@@ -3,7 +3,7 @@
 //! A file is renamed into place when it is complete, so any number of processes on any number of machines
 //! can share the folder, and `kill -9` loses only the runs under way. Its lines are: JSON with the command
 //! and the seconds that it took; the names of the metrics; their values, after `>` if they are lower bounds;
-//! a line for each curve; the decisions of a real kube-scheduler; `end`. A preset's run has one line before `end`.
+//! a line for each curve; the decisions of a real kube-scheduler; `end`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -117,11 +117,6 @@ impl Record {
         }
         text.extend(decisions.map(|it| format!("{DECISIONS}{it}\n")));
         Ok(Self(text + END))
-    }
-
-    /// Makes the record of a preset's run, which is one line.
-    pub(crate) fn of_line(line: &str) -> Self {
-        Self(format!("{line}\n{END}"))
     }
 
     pub(crate) fn line(&self, index: usize) -> &str {

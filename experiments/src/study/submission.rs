@@ -23,7 +23,7 @@ use super::store::Store;
 use crate::folder::{remove, replace};
 use crate::number::counted;
 use crate::output::sha256;
-use crate::run::Progress;
+use crate::progress::Progress;
 
 /// The file that records a submission, also one to a cell. Stored study folders have it under this name.
 const STATE: &str = "slurm.json";

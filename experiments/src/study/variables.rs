@@ -56,7 +56,7 @@ impl Release {
                  no-equivalence no-index policy queue sample start trace usage-ratio"
             }
             (Run::Pack, Self::V0_4) => "slurm-conf",
-            (Run::Pack, Self::V0_5) => "",
+            (Run::Pack, Self::V0_5) | (Run::Inflate, _) => "",
             (Run::Compact, Self::V0_3) => {
                 "accounting at clone cluster columns lenient manifests no-cache no-equivalence \
                  no-index pending-allowance policy queue sample trace transform trials \

@@ -17,8 +17,9 @@ use super::store::{Record, Store, key_of};
 use crate::manifest::OwnPolicies;
 use crate::number::counted;
 use crate::output::RESULTS_CSV;
+use crate::progress::{Progress, counter};
 use crate::report::{self, Check, Repetition};
-use crate::threads::{Pool, counter};
+use crate::threads::Pool;
 use crate::verify::{Finding, Outcome};
 
 /// Returns the custom policies of a study's folder, which the host of [`verify`] has to restore.
@@ -78,7 +79,7 @@ pub(crate) fn repeat(
             requests.insert(&stored.hash, lab.again(stored)?);
         }
     }
-    let progress = |progress: crate::run::Progress<'_>| host.progress(progress);
+    let progress = |progress: Progress<'_>| host.progress(progress);
     let done = counter(units.len(), &progress);
     let ran = Pool::new(host.threads(threads))?.each(&units, |unit| {
         let record = (!host.is_stopped()).then(|| {

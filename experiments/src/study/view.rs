@@ -141,7 +141,7 @@ impl Metric {
     pub(super) fn number(&self, field: &str) -> Result<(), Mistake> {
         match self.quantity.form {
             Form::Number => Ok(()),
-            Form::OverTime => mistake(
+            Form::OverTime | Form::OverDemand => mistake(
                 field,
                 format!("`{}` is a curve: draw it with `kind: lines` and without `x`", self.name),
             ),

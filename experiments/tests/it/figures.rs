@@ -58,12 +58,6 @@ fn an_oracle_is_named_wherever_people_read_and_the_csv_files_keep_their_names() 
     };
     assert_eq!(levels("out/summary.csv", "queue"), ["fcfs", "sjf"]);
     assert_eq!(levels("out/wait_s-mean.csv", "x"), ["fcfs", "sjf"]);
-
-    let said = site
-        .run("replay --trace jobs.csv --cluster 1:cpu=4 --queue fcfs,sjf --seeds 0 --out preset");
-    assert!(said.contains("sjf (oracle)"), "{said}");
-    assert!(site.read("preset/replay.tex").contains("sjf (oracle)"));
-    assert!(site.read("preset/replay-waiting.svg").contains("Oracle (knows true run times): sjf."));
 }
 
 #[test]

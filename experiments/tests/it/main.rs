@@ -2,17 +2,16 @@
 
 mod benchmark;
 mod commit;
+mod fgd;
 mod fidelity;
 mod figures;
 mod front_ends;
 mod kept_inputs;
 mod paired_benchmark;
 mod papers;
-mod presets;
 mod priority_benchmark;
 mod program;
 mod queues;
-mod released;
 mod reports;
 mod site;
 mod slurm;

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use experiments::output::sha256;
-use serde_json::Value;
+use serde_json::json;
 
 use crate::site::Site;
 
@@ -41,9 +41,7 @@ cases: { packed: { about: <u>about, run: compact, options: { trace: 'cell:<u>.ya
 fn check(command: &str, data_file: &str) {
     let site = Site::new(STUDY);
     site.write(CELL_FILE, CELL);
-    site.write("<u>.swf", &site.read("log.swf"));
     site.write("suite.yaml", SUITE);
-    site.write("paired.yaml", &format!("{SUITE}statistics: paired\n"));
     site.run(&format!("{command} --out out"));
     check_page(&site);
     check_verification(&site, data_file);
@@ -103,132 +101,6 @@ fn replace_hash(site: &Site, stored: &str, changed: &str) {
     site.write("out/manifest.json", &forged);
 }
 
-/// Writes a report with a command, and rewords each of the `sentences`, which are JSON pointers into its results.
-/// The verification still has to notice another number, and another code under each of the `code_keys`.
-#[track_caller]
-fn check_rewording(command: &str, sentences: &[&str], code_keys: &[&str]) {
-    let site = Site::new(STUDY);
-    site.write(CELL_FILE, CELL);
-    site.write("jobs.csv", "id,submit,duration,cpu\na,0,1000,4\nb,10,900,4\nc,20,10,4\n");
-    site.run(&format!("{command} --out out"));
-    let stored = site.read("out/results.json");
-    let results: Value = serde_json::from_str(&stored).unwrap();
-    let mut reworded = stored.clone();
-    for pointer in sentences {
-        let sentence = results.pointer(pointer).unwrap().to_string();
-        assert!(sentence.starts_with('"') && reworded.contains(&sentence), "{pointer}");
-        reworded = reworded.replace(&sentence, "\"In other words.\"");
-    }
-
-    site.write("out/results.json", &reworded);
-    assert!(site.ends(1, "verify out").0.contains("CHANGED"));
-    replace_hash(&site, &stored, &reworded);
-    assert!(site.run("verify out").ends_with(" files, all the same\n"));
-
-    let miscounted = reworded.replace("\"machine_count\": ", "\"machine_count\": 1");
-    let miscoded = code_keys
-        .iter()
-        .map(|key| reworded.replace(&format!("\"{key}\": \""), &format!("\"{key}\": \"other_")));
-    for changed in miscoded.chain([miscounted]) {
-        site.write("out/results.json", &changed);
-        replace_hash(&site, &reworded, &changed);
-        assert!(site.ends(1, "verify out").0.contains("DIFFERS"));
-        replace_hash(&site, &changed, &reworded);
-    }
-}
-
-#[test]
-fn a_comparison_is_verified_whatever_the_words_of_its_answers() {
-    check_rewording(
-        "compare --trace cell:<u>.yaml --policies borg-hybrid,kube-default --trials 2",
-        &["/answers/0/sentence", "/answers/1/sentence", "/answers/0/rows/1/verdict"],
-        &[],
-    );
-}
-
-#[test]
-fn a_replay_report_is_verified_whatever_the_words_of_its_verdicts_and_warnings() {
-    check_rewording(
-        "replay --trace jobs.csv --cluster 1:cpu=4 --queue fcfs,sjf --seeds 0",
-        &[
-            "/conclusions/0/verdict",
-            "/conclusions/0/evidence/0",
-            "/loads/0/verdict",
-            "/loads/0/trust",
-            "/rows/0/warnings/0",
-            "/trace/doctor/0/note",
-        ],
-        &["code", "kind"],
-    );
-}
-
-#[test]
-fn the_codes_of_notes_are_verified_if_the_report_has_them() {
-    for command in [
-        "replay --trace jobs.csv --cluster 2:cpu=4 --policies best-fit --seeds 0",
-        "compare --trace openb:nodes.csv,pods.csv --policies best-fit,e-pvm --trials 2",
-        "gpu --trace openb:nodes.csv,pods.csv --policies best-fit --seeds 1",
-    ] {
-        let site = Site::new(STUDY);
-        site.write("jobs.csv", "id,submit,duration,cpu,colour\na,0,60,1,red\n");
-        site.write("nodes.csv", "sn,cpu_milli,memory_mib,gpu,model,colour\nm,8000,8192,2,T4,red\nn,8000,8192,2,T4,red\n");
-        site.write("pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1000,1024,1,1000\n");
-        site.run(&format!("{command} --out out"));
-        let stored = site.read("out/results.json");
-        let verify = |status, changed: &str| {
-            assert_ne!(changed, stored);
-            site.write("out/results.json", changed);
-            replace_hash(&site, &stored, changed);
-            let (said, _) = site.ends(status, "verify out");
-            replace_hash(&site, changed, &stored);
-            said
-        };
-
-        // Both notes have the same kind and count.
-        let miscoded = stored.replace("\"unread_columns\"", "\"row_of_units\"");
-        assert!(verify(1, &miscoded).contains("DIFFERS"));
-        let (released, _) = stored.split_once(",\n  \"note_codes\"").unwrap();
-        assert!(verify(0, &format!("{released}\n}}\n")).ends_with(" files, all the same\n"));
-    }
-}
-
-/// Empties the first list under a key, and leaves the other bytes of the JSON as they are.
-fn with_empty_list(json: &str, key: &str) -> String {
-    let (before, list) = json.split_once(&format!("\"{key}\": [")).unwrap();
-    let (_, after) = list.split_once(']').unwrap();
-    format!("{before}\"{key}\": []{after}")
-}
-
-#[test]
-fn a_replay_report_is_verified_without_a_warning_that_was_added_later() {
-    let site = Site::new(STUDY);
-    site.write("jobs.csv", "id,submit,duration,cpu,gpu\na,0,60,1,1\n");
-    site.run("replay --trace jobs.csv --cluster 1:cpu=4,gpu=1,idle=100,peak=200 --policies best-fit --seeds 0 --out out");
-    let stored = site.read("out/results.json");
-    let results: Value = serde_json::from_str(&stored).unwrap();
-    assert_eq!(results["warning_codes"][0]["code"], "gpus_draw_no_power");
-
-    let earlier = with_empty_list(&with_empty_list(&stored, "warnings"), "warning_codes");
-    site.write("out/results.json", &earlier);
-    replace_hash(&site, &stored, &earlier);
-    assert!(site.run("verify out").ends_with(" files, all the same\n"));
-}
-
-#[test]
-fn a_comparison_has_the_layout_and_is_verified() {
-    check("compare --trace cell:<u>.yaml --policies best-fit,e-pvm --trials 2", "results.csv");
-}
-
-#[test]
-fn a_gpu_report_has_the_layout_and_is_verified() {
-    check("gpu --trace cell:<u>.yaml --policies fgd --seeds 1", "results.csv");
-}
-
-#[test]
-fn a_replay_report_has_the_layout_and_is_verified() {
-    check("replay --trace swf:<u>.swf --warm-up 0s --queue fcfs,easy --seeds 0", "metrics.csv");
-}
-
 #[test]
 fn a_study_has_the_layout_and_is_verified() {
     check("run study.yaml", "results.csv");
@@ -237,11 +109,6 @@ fn a_study_has_the_layout_and_is_verified() {
 #[test]
 fn a_benchmark_has_the_layout_and_is_verified() {
     check("benchmark --suite suite.yaml --data none", "scorecard.csv");
-}
-
-#[test]
-fn a_paired_benchmark_has_the_layout_and_is_verified() {
-    check("benchmark --suite paired.yaml --data none", "scorecard.csv");
 }
 
 #[test]
@@ -264,4 +131,50 @@ fn every_page_extends_the_layout_and_uses_its_figures_and_tables() {
             );
         }
     }
+}
+
+#[test]
+fn files_of_a_version_with_fewer_metrics_are_verified() {
+    let site =
+        Site::new("{ run: replay, options: { trace: 'swf:log.swf', warm-up: 0s }, seeds: 1 }");
+    site.run("run study.yaml --out out");
+    for name in ["out/results.csv", "out/summary.csv"] {
+        let stored = site.read(name);
+        let fewer: String =
+            stored.split_inclusive('\n').filter(|it| !it.contains("goodput")).collect();
+        assert_ne!(fewer, stored);
+        let [old, new] = [&stored, &fewer].map(|it| sha256(it.as_bytes()));
+        site.write(name, &fewer);
+        site.write("out/manifest.json", &site.read("out/manifest.json").replace(&old, &new));
+    }
+    assert!(site.run("verify out").contains("all the same"));
+}
+
+#[test]
+fn the_report_of_an_earlier_command_is_compared_with_its_checksums() {
+    let site = Site::new("");
+    let entry = |name: &str, is_deterministic: bool| {
+        site.write(name, "1");
+        json!({ "name": name, "bytes": 1, "sha256": sha256(b"1"), "deterministic": is_deterministic })
+    };
+    let outputs =
+        [entry("results.csv", true), entry("sweep.svg", true), entry("timings.csv", false)];
+    let manifest =
+        json!({ "schema_version": 1, "experiment": "compare", "outputs": outputs }).to_string();
+    site.write("manifest.json", &manifest);
+    site.write("timings.csv", "2");
+    let (said, noted) = site.ends(0, "verify .");
+    assert!(said.contains("2 files") && noted.contains("release 0.6"), "{said}{noted}");
+
+    site.write("results.csv", "2");
+    fs::remove_file(site.path("sweep.svg")).unwrap();
+    let said = site.ends(1, "verify .").0;
+    assert!(said.contains("CHANGED") && said.contains("MISSING"), "{said}");
+
+    site.write("manifest.json", &manifest.replace("_version\":1", "_version\":9"));
+    assert!(site.ends(2, "verify .").1.contains("schema version 9"));
+    site.write("manifest.json", &manifest[..40]);
+    assert!(site.ends(2, "verify .").1.contains("is not a manifest"));
+    fs::remove_file(site.path("manifest.json")).unwrap();
+    assert!(site.ends(2, "verify .").1.contains("cannot read"));
 }

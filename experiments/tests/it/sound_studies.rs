@@ -398,7 +398,7 @@ fn a_policy_looks_the_same_in_every_figure_and_the_caption_is_no_part_of_the_pdf
 
     assert!(one.read("out/lines.caption.tex").starts_with("Pending tasks. Options: "));
     assert!(!two.path("out/lines.caption.tex").exists());
-    if experiments::chart::HAS_PDF {
+    if experiments::HAS_PDF {
         let plain = study("shape-fit-2, nomad-spread", "");
         let text_count = |site: &Site| {
             String::from_utf8_lossy(&fs::read(site.path("out/lines.pdf")).unwrap())

@@ -281,7 +281,7 @@ tables: [{{ name: table, metric: machines, columns: policy }}]"
     assert!(
         site.read("out/table.tex").contains("& borg-hybrid & random-fit \\\\\n\\midrule\n0 & ")
     );
-    assert_eq!(site.files("out").contains_key("heat-wide.pdf"), experiments::chart::HAS_PDF);
+    assert_eq!(site.files("out").contains_key("heat-wide.pdf"), experiments::HAS_PDF);
 }
 
 #[test]

@@ -1,13 +1,15 @@
-//! One run of `replay`, `pack` or `compact` as named numbers: what a study repeats.
+//! One run of `replay`, `pack`, `compact` or an inflation as named numbers: what a study repeats.
 //!
 //! In: the options of one of these commands, a trace that was read once for many runs, and a seed. Out:
 //! [`Measured`]. [`Setup::check`] refuses all that can be refused without running.
 //!
+//! - `inflation`: the run that only studies have.
 //! - `names`: the names, labels and units of the numbers.
 //! - `observe`: repeats a run for somebody who looks at its tasks and machines.
 //! - `settings`: the settings of a run with all defaults, and with what its policy brings.
 //! - `values`: the numbers of a report.
 
+mod inflation;
 pub mod names;
 pub mod observe;
 pub mod settings;
@@ -29,6 +31,7 @@ use scheduler::Policy;
 use traces::Trace;
 use xxhash_rust::xxh3::Xxh3;
 
+use self::inflation::InflateShape;
 pub use self::names::{Form, Quantity, main_metrics, quantity};
 use self::values::Extent;
 pub use self::values::{Curve, Measured, Number};
@@ -51,6 +54,8 @@ pub enum Command {
     Pack,
     /// `fauxmaster compact`.
     Compact,
+    /// Tasks arrive until they have asked for more GPUs than the cell has. Only studies have this command.
+    Inflate,
 }
 
 impl Command {
@@ -61,6 +66,7 @@ impl Command {
         match self {
             Self::Replay => RunConfig::augment_args(parser),
             Self::Pack => Ordered::<PackShape>::augment_args(parser),
+            Self::Inflate => InflateShape::augment_args(parser),
             Self::Compact => {
                 TransformArgs::augment_args(Ordered::<CompactShape>::augment_args(parser))
             }
@@ -81,6 +87,7 @@ enum Shape {
     Replay(Box<Run>),
     Pack(Ordered<PackShape>),
     Compact(Ordered<CompactShape>, TransformArgs),
+    Inflate(InflateShape),
 }
 
 /// A run, or its check, that is given a custom policy if it names one, and an observer.
@@ -161,6 +168,7 @@ impl Setup {
                 Shape::Replay(Box::new(RunConfig::from_arg_matches(matches)?.resolve()?))
             }
             Command::Pack => Shape::Pack(Ordered::from_arg_matches(matches)?),
+            Command::Inflate => Shape::Inflate(InflateShape::from_arg_matches(matches)?),
             Command::Compact => Shape::Compact(
                 Ordered::from_arg_matches(matches)?,
                 TransformArgs::from_arg_matches(matches)?,
@@ -173,7 +181,7 @@ impl Setup {
     pub fn replay(&self) -> Option<&Run> {
         match &self.shape {
             Shape::Replay(run) => Some(run),
-            Shape::Pack(_) | Shape::Compact(..) => None,
+            Shape::Pack(_) | Shape::Compact(..) | Shape::Inflate(_) => None,
         }
     }
 
@@ -200,6 +208,7 @@ impl Setup {
             Shape::Replay(run) => run.policy_name(),
             Shape::Pack(shape) => &shape.policy.policy,
             Shape::Compact(shape, _) => &shape.policy.policy,
+            Shape::Inflate(shape) => &shape.policy,
         }
     }
 
@@ -214,6 +223,7 @@ impl Setup {
             Shape::Replay(run) => run.trace.clone(),
             Shape::Pack(shape) => of(&shape.trace),
             Shape::Compact(shape, _) => of(&shape.trace),
+            Shape::Inflate(shape) => of(&shape.trace),
         }
     }
 
@@ -224,6 +234,7 @@ impl Setup {
             Shape::Replay(run) => run.input_key(),
             Shape::Pack(shape) => format!("{} {}", shape.trace.lenient, self.trace()),
             Shape::Compact(shape, _) => format!("{} {}", shape.trace.lenient, self.trace()),
+            Shape::Inflate(shape) => format!("{} {}", shape.trace.lenient, self.trace()),
         }
     }
 
@@ -252,7 +263,7 @@ impl Setup {
         match &self.shape {
             Shape::Replay(run) => run.real_scheduler(),
             Shape::Pack(shape) => RealScheduler::for_packing(&shape.policy),
-            Shape::Compact(..) => Ok(None),
+            Shape::Compact(..) | Shape::Inflate(_) => Ok(None),
         }
     }
 
@@ -278,6 +289,7 @@ impl Setup {
             }
             Shape::Pack(shape) => Read::Moment(Box::new(shape.trace.load()?)),
             Shape::Compact(shape, _) => Read::Moment(Box::new(shape.trace.load()?)),
+            Shape::Inflate(shape) => Read::Moment(Box::new(shape.trace.load()?)),
         }))
     }
 
@@ -321,13 +333,22 @@ impl Setup {
                     .context("--pending-allowance and --trace")?;
                 self.check_resample(&trace.cell)
             }
+            (Shape::Inflate(shape), Read::Moment(trace)) => {
+                ensure!(
+                    !self.resamples,
+                    "--resample: an inflation draws its tasks by the seed already"
+                );
+                shape.policy_or(custom)?;
+                crate::arrivals(trace, 0, 0).map(drop).context("--trace")
+            }
             _ => panic!("the trace was read for another command"),
         }
     }
 
     /// Lets the model take the place of a real kube-scheduler, which need not be there when its record is verified.
     fn with_model_of_real(&self, custom: Option<Policy>) -> Option<Policy> {
-        let is_real = real::is_named(self.policy()) && !matches!(self.shape, Shape::Compact(..));
+        let is_real = real::is_named(self.policy())
+            && matches!(self.shape, Shape::Replay(_) | Shape::Pack(_));
         custom.or(is_real.then(|| {
             Policy::kubernetes(self.policy().to_owned(), scheduler::kube::Profile::v1_36())
         }))
@@ -484,6 +505,7 @@ impl Setup {
                 measured.warn(notes::version_hint(trace, &options.policy));
                 Ok(measured)
             }
+            (Shape::Inflate(shape), Read::Moment(trace)) => shape.measure(trace, seed, custom),
             _ => panic!("the trace was read for another command"),
         }
     }

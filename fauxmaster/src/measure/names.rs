@@ -31,6 +31,8 @@ pub enum Form {
     Distribution(&'static str),
     /// A value at each hour on the trace's clock.
     OverTime,
+    /// A value at each percent of the GPU capacity that tasks have asked for.
+    OverDemand,
     /// Three points for each job: the hours of its submission, start and end, each with its position.
     Schedule,
 }
@@ -90,6 +92,21 @@ const OF_COMPACT: &[Entry] = &[
     ("cell_count", "cells", Unit::Number, Form::Number, &[]),
     ("unfit_count", "tasks without room", Unit::Number, Form::Number, &[]),
     ("task_count", "tasks", Unit::Number, Form::Number, &[]),
+];
+
+const OF_INFLATE: &[Entry] = &[
+    ("gpu_allocation", "GPUs allocated", Unit::Share, Form::Number, &[]),
+    ("gpu_fragments", "fragments of all GPUs", Unit::Share, Form::Number, &[]),
+    ("gpu_fragment_rate", "fragments of the free GPUs", Unit::Share, Form::Number, &[]),
+    ("gpu_allocation_over_demand", "GPUs allocated", Unit::Share, Form::OverDemand, &[]),
+    ("gpu_fragments_over_demand", "fragments of all GPUs", Unit::Share, Form::OverDemand, &[]),
+    (
+        "gpu_fragment_rate_over_demand",
+        "fragments of the free GPUs",
+        Unit::Share,
+        Form::OverDemand,
+        &[],
+    ),
 ];
 
 /// Shares that pass 100 % in a cell that is overcommitted or overloaded, or that has to grow.
@@ -166,6 +183,7 @@ pub const fn main_metrics(command: Command) -> &'static [&'static str] {
         Command::Replay => &["cpu_waiting", "wait_s.mean", "stranded_cpu", "preemptions"],
         Command::Pack => &["pending_count", "stranding.cpu", "stranding.ram"],
         Command::Compact => &["machines", "lower_bound"],
+        Command::Inflate => &["gpu_allocation", "gpu_fragment_rate"],
     }
 }
 
@@ -205,6 +223,7 @@ pub fn quantity(command: Command, name: &str) -> Result<Quantity, String> {
         Command::Replay => OF_REPLAY,
         Command::Pack => OF_PACK,
         Command::Compact => OF_COMPACT,
+        Command::Inflate => OF_INFLATE,
     };
     let shared = METRICS.iter().filter(|_| command == Command::Replay);
     let (key, words) = match name.split('.').collect::<Vec<_>>().split_first() {

@@ -45,7 +45,7 @@ impl Setup {
     pub fn trial_count(&self) -> u64 {
         match &self.shape {
             Shape::Compact(shape, _) => shape.trials as u64,
-            Shape::Replay(_) | Shape::Pack(_) => 1,
+            Shape::Replay(_) | Shape::Pack(_) | Shape::Inflate(_) => 1,
         }
     }
 
@@ -85,6 +85,7 @@ impl Setup {
                 let report = work.try_replay(&options, watch, false, None)?;
                 measure_replay(&report, &work, &options, watch)
             }
+            (Shape::Inflate(_), _) => anyhow::bail!("an inflation has no single packing to show"),
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = PackOptions { seed, ..shape.options_with(custom)? };
                 let drawn = self.resamples.then(|| resample(trace, seed));

@@ -31,6 +31,7 @@ pub fn comparable_defaults(setup: &Setup) -> Vec<[&'static str; 2]> {
     let run = setup.replay();
     // Under the master's rules, all built-in policies have one order already. An export brings the order of its replay.
     let has_order = real::is_named(setup.policy())
+        || matches!(setup.shape, Shape::Inflate(_))
         || run.is_some_and(|run| {
             run.is_recorded() || run.has_master_rules() || run.queue() != "policy"
         });
@@ -64,12 +65,13 @@ pub fn settings_of(
             let policy = shape.options_with(custom)?.policy;
             (of_packing(&shape.policy, shape.is_largest_first(), &policy), policy)
         }
+        Shape::Inflate(shape) => (Settings::new(), shape.policy_or(custom)?),
     };
     settings.extend(of_policy(&policy, input));
     let may_preempt = match &setup.shape {
         Shape::Replay(_) => true,
         Shape::Pack(shape) => shape.start != StartName::Empty,
-        Shape::Compact(..) => false,
+        Shape::Compact(..) | Shape::Inflate(_) => false,
     };
     settings.retain(|option, _| may_preempt || option != "preemption");
     Ok(Some(settings))

@@ -45,9 +45,6 @@ fn packages_and_the_wheel_are_built_with_all_optimisations() {
     }
     for name in ["scripts/package.sh", "python/pyproject.toml", ".cargo/config.toml"] {
         let text = read(name);
-        assert!(
-            !text.contains("quick.toml") && !text.contains("profile"),
-            "{name} chooses another profile"
-        );
+        assert!(!text.contains("profile"), "{name} chooses another profile");
     }
 }

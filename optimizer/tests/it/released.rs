@@ -1,10 +1,12 @@
-//! Commands that users ran with `bf1e54f`, the first released version.
+//! A certificate of `bf1e54f`, the first released version.
 
-#[path = "../../../cases/released/commands.rs"]
-mod commands;
+use std::process::Command;
 
 #[test]
-fn commands_answer_as_released() {
-    let recorded = include_str!("../../../cases/released/bf1e54f/optimizer.txt");
-    commands::check(recorded, env!("CARGO_BIN_EXE_optimizer"), &[]);
+fn a_certificate_of_version_1_is_accepted() {
+    let line = "verify --trace cell:examples/preemption --trials 2 --certificate cases/released/bf1e54f/certificate.json";
+    let mut optimizer = Command::new(env!("CARGO_BIN_EXE_optimizer"));
+    let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    let output = optimizer.args(line.split(' ')).current_dir(root).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }

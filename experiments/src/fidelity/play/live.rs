@@ -18,7 +18,7 @@ use super::outcome::{Log, Outcome, Step};
 use super::site::Cell;
 use super::workload::Workload;
 use super::{Serve, Served};
-use crate::fidelity::borgcfg::output_of;
+use crate::borgcfg::output_of;
 use crate::interrupt::is_interrupted;
 use crate::study::Host;
 

@@ -30,7 +30,7 @@ use self::report::{Report, Row};
 use self::site::Site;
 use self::workload::Workload;
 use crate::number::counted;
-use crate::run::Progress;
+use crate::progress::Progress;
 use crate::study::Host;
 
 /// Longest run, in seconds. No cell keeps the reservation of a sleeping task for longer.

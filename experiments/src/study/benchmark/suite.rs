@@ -464,7 +464,7 @@ impl Suite {
             {
                 return wrong("", "a name has up to 100 letters, digits, `-` and `_`");
             }
-            if case.run == Run::Pack {
+            if matches!(case.run, Run::Pack | Run::Inflate) {
                 return wrong(".run", "expected `replay` or `compact`");
             }
             let quick = case.quick.iter().flatten().map(|it| ("quick", it));
@@ -512,7 +512,7 @@ impl Suite {
             Run::Replay => {
                 (json!({ "fewest-machines": tolerance, "start": "empty" }), METRICS.to_vec())
             }
-            Run::Compact | Run::Pack => (
+            Run::Compact | Run::Pack | Run::Inflate => (
                 json!({ "pending-share": tolerance, "keep-constraints": true, "trials": 1 }),
                 METRICS[..3].to_vec(),
             ),

@@ -27,7 +27,7 @@ impl Check<'_> {
             Run::Replay => {
                 "use `${seed}` in the name of a generated trace, or add `resample: true` with `seeds: 40`"
             }
-            Run::Pack | Run::Compact => {
+            Run::Pack | Run::Compact | Run::Inflate => {
                 "use `${seed}` in the name of a `part:` trace, or add `resample: true` with `seeds: 40`"
             }
         };

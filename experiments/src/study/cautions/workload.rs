@@ -6,7 +6,9 @@ use replay::metrics::{METRICS, Unit};
 use warnings::Warning;
 
 use super::{Caution, Check};
-use crate::replay::verdict::QUEUED_S_MIN;
+
+/// A job that waits no longer has only waited for the next pass.
+const QUEUED_S_MIN: f64 = 2.0;
 use crate::study::store::key_of;
 
 /// The start of a replay matters if the mean job runs for more than this share of the arrivals. Our choice.

@@ -21,7 +21,6 @@ use crate::chart::table::Table;
 use crate::explorer;
 use crate::number::{count, counted, percent};
 use crate::study::file::Run;
-use crate::trace_facts::short_source;
 
 /// The maximum number of rows in the table of shapes. The last row then sums up the remaining shapes.
 const SHAPE_ROWS_MAX: usize = 7;
@@ -546,4 +545,17 @@ impl Writer<'_> {
         }
         Section { heading: "Where the policies diverge", sentences, table: None }
     }
+}
+
+/// Returns the source of a trace without the folders of its files, for headings.
+fn short_source(source: &str) -> String {
+    let (name, reading) = traces::Reading::split(source);
+    let Some((format, paths)) = name.split_once(':') else {
+        return source.to_owned();
+    };
+    let names: Vec<&str> = paths
+        .split(',')
+        .map(|path| path.trim_end_matches('/').rsplit('/').next().unwrap_or(path))
+        .collect();
+    reading.join(&format!("{format}: {}", names.join(", ")))
 }

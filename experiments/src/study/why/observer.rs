@@ -201,7 +201,7 @@ impl Watch for Observed {
 
 impl Observer for Observed {
     fn policy_is(&mut self, policy: &Policy) {
-        self.recorder.insert(Recorder::new(policy.clone())).shows_closed_machines = true;
+        self.recorder = Some(Recorder::new(policy.clone()));
     }
 
     fn machines_are_rented(&mut self) {
