@@ -93,7 +93,7 @@ test-all: ## run every test; first lists and installs what they need, such as Sl
 	@scripts/test.sh all
 
 # In the build that tests use, where known bugs can be switched on.
-SEEDS ?= 100
+SEEDS ?= 200
 .PHONY: sim
 sim: setup ## simulate whole cells under faults: make sim SEEDS=1000
 	cargo run --locked -p sim -- --seeds $(SEEDS)

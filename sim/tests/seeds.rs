@@ -6,10 +6,10 @@ use sim::coverage::Coverage;
 use sim::{Fault, Options, Summary, run};
 
 /// Runs some seeds. Each must keep every invariant, and have enough operations and changes of leader.
-fn simulate(seeds: std::ops::Range<u64>) -> Vec<Summary> {
+fn simulate(seeds: &[u64]) -> Vec<Summary> {
     seeds
-        .into_par_iter()
-        .map(|seed| match run(&Options::new(seed)) {
+        .par_iter()
+        .map(|&seed| match run(&Options::new(seed)) {
             Ok(summary) => {
                 assert!(summary.virtual_ms >= 600_000, "seed {seed}: {} ms", summary.virtual_ms);
                 let count = summary.acknowledged_count;
@@ -25,35 +25,60 @@ fn simulate(seeds: std::ops::Range<u64>) -> Vec<Summary> {
 
 #[test]
 fn invariants_hold_for_a_few_seeds() {
-    let summaries = simulate(201..204);
+    let summaries = simulate(&[201, 202, 203]);
     assert!(summaries.iter().all(|summary| summary.faults.values().any(|&count| count > 0)));
 }
 
-/// Together the seeds must include every fault and every cell of the coverage matrix, unless the matrix has a reason why the
-/// cell is empty. A hundred seeds strike the rarest cells only about twice, so any change of the workload could empty one.
-#[test]
-fn invariants_hold_for_200_seeds_and_they_meet_everything() {
-    let summaries = simulate(1..201);
+/// Returns the faults, rare events and cells of the coverage matrix that no run has met. The matrix may have a reason why a
+/// cell is empty.
+fn unmet(summaries: &[Summary]) -> Vec<String> {
     let mut coverage = Coverage::default();
-    for summary in &summaries {
+    for summary in summaries {
         coverage.add(&summary.coverage);
     }
+    let (_, mut unmet) = coverage.table();
+    let mut require = |what: &str, is_met: &dyn Fn(&Summary) -> bool| {
+        if !summaries.iter().any(is_met) {
+            unmet.push(what.to_owned());
+        }
+    };
     for fault in Fault::ALL {
-        let is_met = |summary: &Summary| summary.faults.get(&fault).is_some_and(|&count| count > 0);
-        assert!(summaries.iter().any(is_met), "no seed met {}", fault.name());
+        require(fault.name(), &|summary| {
+            summary.faults.get(&fault).is_some_and(|&count| count > 0)
+        });
     }
-    let restored: u64 = summaries.iter().map(|summary| summary.restored_count).sum();
-    assert!(restored > 0, "no seed restored its cell");
-    assert!(summaries.iter().any(|summary| summary.migrated_count > 0), "no seed migrated a task");
-    assert!(
-        summaries.iter().any(|summary| summary.has_closed_machine),
-        "no seed closed a broken machine"
-    );
-    assert!(summaries.iter().any(|summary| summary.returned_count > 0), "no lost run came back");
-    let busy: u64 = summaries.iter().map(|summary| summary.busy_count).sum();
-    assert!(busy > 0, "no flood was too much for a replica");
-    let (_, empty) = coverage.table();
-    assert!(empty.is_empty(), "never struck: {empty:?}");
+    require("a restored cell", &|summary| summary.restored_count > 0);
+    require("a migrated task", &|summary| summary.migrated_count > 0);
+    require("a closed machine", &|summary| summary.has_closed_machine);
+    require("a lost run that comes back", &|summary| summary.returned_count > 0);
+    require("a flood that is too much for a replica", &|summary| summary.busy_count > 0);
+    unmet
+}
+
+/// A hundred seeds strike the rarest cells only about twice, so the seeds that struck them last time come first. After a
+/// change of the workload, further seeds run until everything is met. `make sim` runs all 200.
+#[test]
+#[expect(clippy::print_stdout, reason = "to keep the likely seeds current")]
+fn invariants_hold_until_the_seeds_have_met_everything() {
+    const LIKELY: [u64; 0] = [];
+    const SEED_COUNT_MIN: usize = 32;
+
+    let others = (1..=200).filter(|seed| !LIKELY.contains(seed));
+    let seeds: Vec<u64> = LIKELY.into_iter().chain(others).collect();
+    let mut summaries = Vec::new();
+    for batch in seeds.chunks(8) {
+        for (seed, summary) in batch.iter().zip(simulate(batch)) {
+            let unmet_count = unmet(&summaries).len();
+            summaries.push(summary);
+            if unmet(&summaries).len() < unmet_count {
+                println!("seed {seed} has met something new");
+            }
+        }
+        if summaries.len() >= SEED_COUNT_MIN && unmet(&summaries).is_empty() {
+            return;
+        }
+    }
+    panic!("no seed has met {:?}", unmet(&summaries));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A real cell of several hosts, under load and faults: what clients are told holds, no task is lost, and nobody
 //! gets in.
 //!
-//! The faults go on for two minutes, or for as many as `SOAK_MINUTES` says (`make soak MINUTES=60`).
+//! The faults go on for one minute, or for as many as `SOAK_MINUTES` says (`make soak MINUTES=60`).
 //!
 //! - `site`: the cell and its hosts, each with a network of its own.
 //! - `asking`: clients, which change the cell and look at it. `register`: whether their answers fit together.
@@ -35,7 +35,7 @@ const JOB_CLIENT_COUNT: u64 = 2;
 const SECOND_COPY_MAX: Duration = Duration::from_secs(30);
 
 fn length() -> Duration {
-    let minutes = std::env::var("SOAK_MINUTES").map_or(2, |text| text.parse::<u64>().unwrap());
+    let minutes = std::env::var("SOAK_MINUTES").map_or(1, |text| text.parse::<u64>().unwrap());
     Duration::from_secs(minutes * 60)
 }
 

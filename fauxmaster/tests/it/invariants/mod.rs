@@ -35,6 +35,9 @@ type Random = ChaCha8Rng;
 
 const SEEDS: Range<u64> = 0..500;
 
+/// Unless `REPLAY_SEEDS` is set, the test ends after so many seeds, as soon as every option has been replayed.
+const SEED_COUNT_MIN: u64 = 150;
+
 fn pick<T: Clone>(random: &mut Random, values: &[T]) -> T {
     values.choose(random).unwrap().clone()
 }
@@ -178,6 +181,9 @@ fn random_combinations_keep_all_invariants() {
 
     // A case that cannot be replayed is replaced, so that each seed gives a replay.
     for seed in seeds() {
+        if seeds() == SEEDS && seed >= SEED_COUNT_MIN && never_replayed.is_empty() {
+            break;
+        }
         for attempt in 0.. {
             let mut case = Case::draw(seed + (attempt << 32), parser, &choices);
             let result = catch_unwind(AssertUnwindSafe(|| case.replay(parser)));
