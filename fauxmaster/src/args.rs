@@ -3,9 +3,9 @@
 use std::str::FromStr;
 
 use anyhow::{Context, bail, ensure};
+use clap::builder::PossibleValue;
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
-use scheduler::{Accounting, Examine, Policy, QueueOrder, Speed, UsageRatio};
-pub use terminal::usage_line;
+use scheduler::{Accounting, Examine, Ordering, Policy, QueueOrder, Speed, UsageRatio};
 use traces::{ReadOptions, Trace, Workload};
 
 use crate::compact::{CompactOptions, PENDING_ALLOWANCE};
@@ -13,6 +13,7 @@ use crate::kube::config::policy_by_name;
 use crate::notes;
 use crate::pack::{PackOptions, QueueChoice, Start};
 use crate::reading::TableArgs;
+use crate::run::exclude_order;
 use crate::run::values::in_parts;
 
 /// The trace to read, and how to read it.
@@ -101,17 +102,8 @@ impl TraceArgs {
         })
     }
 
-    /// Reads the trace and reports on stderr, under the name `program`, what its reader found odd,
-    /// unless `quiet` is set.
-    ///
-    /// # Errors
-    /// If the trace cannot be read; the message names file, line and field.
-    pub fn load_aloud(&self, program: &str) -> anyhow::Result<Trace> {
-        self.load_for(program, &[], Start::Empty)
-    }
-
-    /// Like [`load_aloud`](Self::load_aloud), but reports only what concerns these policies and a
-    /// packing from this start.
+    /// Reads the trace. Unless `quiet` is set, it reports on stderr, under the name `program`, the reader's notes that
+    /// concern these policies and a packing from this start.
     ///
     /// # Errors
     /// If the trace cannot be read; the message names file, line and field.
@@ -215,6 +207,15 @@ pub enum QueueName {
     RoundRobin,
     /// Schedule tasks in order of submission.
     Fifo,
+    /// Schedule large tasks first, by their dominant share of an average machine.
+    LargestFirst,
+}
+
+impl QueueName {
+    /// Iterates over the values of `--queue` that order single tasks.
+    pub(crate) fn possible_values() -> impl Iterator<Item = PossibleValue> {
+        Self::value_variants().iter().filter_map(ValueEnum::to_possible_value)
+    }
 }
 
 impl From<QueueName> for QueueChoice {
@@ -222,7 +223,7 @@ impl From<QueueName> for QueueChoice {
         match name {
             QueueName::Policy => QueueChoice::Policy,
             QueueName::RoundRobin => QueueChoice::Order(QueueOrder::RoundRobin),
-            QueueName::Fifo => QueueChoice::Order(QueueOrder::Fifo),
+            QueueName::Fifo | QueueName::LargestFirst => QueueChoice::Order(QueueOrder::Fifo),
         }
     }
 }
@@ -245,12 +246,15 @@ pub(crate) fn choose_policy(
 }
 
 impl PolicyArgs {
-    /// Returns the policy, with the number of machines to examine set from `--sample`.
+    /// Returns the policy, with `--sample` and `--queue largest-first` applied. A custom policy takes the place of the named one.
     ///
     /// # Errors
-    /// If there is no such policy, or its configuration file is wrong.
-    pub fn policy(&self) -> anyhow::Result<Policy> {
-        choose_policy(&self.policy, self.sample, None)
+    /// If there is no such policy, its configuration file is wrong, or it cannot honour an option.
+    pub fn policy(&self, custom: Option<Policy>) -> anyhow::Result<Policy> {
+        let policy = choose_policy(&self.policy, self.sample, custom)?;
+        let is_largest_first = self.queue == QueueName::LargestFirst;
+        exclude_order(&policy, is_largest_first)?;
+        Ok(if is_largest_first { policy.in_order(Ordering::LargestFirst) } else { policy })
     }
 
     /// Returns the accounting.
@@ -316,18 +320,13 @@ impl PackShape {
         Ok(trace)
     }
 
-    /// Returns the options for the library.
+    /// Returns the options for the library. A custom policy takes the place of the named one.
     ///
     /// # Errors
-    /// If there is no such policy, or its configuration file is wrong.
-    pub fn options(&self) -> anyhow::Result<PackOptions> {
-        self.options_with(None)
-    }
-
-    /// Does the same with a custom policy in the place of the named one.
-    pub(crate) fn options_with(&self, custom: Option<Policy>) -> anyhow::Result<PackOptions> {
+    /// As [`PolicyArgs::policy`].
+    pub fn options(&self, custom: Option<Policy>) -> anyhow::Result<PackOptions> {
         Ok(PackOptions {
-            policy: choose_policy(&self.policy.policy, self.policy.sample, custom)?,
+            policy: self.policy.policy(custom)?,
             accounting: self.policy.accounting(),
             queue: self.policy.queue(),
             seed: self.policy.seed,
@@ -378,18 +377,13 @@ impl CompactShape {
         Ok(trace)
     }
 
-    /// Returns the options for the library.
+    /// Returns the options for the library. A custom policy takes the place of the named one.
     ///
     /// # Errors
-    /// If there is no such policy, or its configuration file is wrong.
-    pub fn options(&self) -> anyhow::Result<CompactOptions> {
-        self.options_with(None)
-    }
-
-    /// Does the same with a custom policy in the place of the named one.
-    pub(crate) fn options_with(&self, custom: Option<Policy>) -> anyhow::Result<CompactOptions> {
+    /// As [`PolicyArgs::policy`].
+    pub fn options(&self, custom: Option<Policy>) -> anyhow::Result<CompactOptions> {
         Ok(CompactOptions {
-            policy: choose_policy(&self.policy.policy, self.policy.sample, custom)?,
+            policy: self.policy.policy(custom)?,
             accounting: self.policy.accounting(),
             queue: self.policy.queue(),
             seed: self.policy.seed,

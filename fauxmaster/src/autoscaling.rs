@@ -1,11 +1,9 @@
-//! Options and tables of replays under the autoscaler. The terminal and the page show the same rows and notes.
+//! Options and tables of replays under the autoscaler.
 
 use clap::ValueEnum;
 use replay::{Autoscaled, Efficiency, LimitsRule, ScaleRule};
 use serde::{Deserialize, Serialize};
 use terminal::{grouped, percent, table};
-
-pub use crate::compat::caveats;
 
 /// A rule for the number of tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
@@ -46,8 +44,7 @@ impl From<LimitsName> for LimitsRule {
 }
 
 /// Returns for each figure its name, its value as submitted, and its value under the autoscaler.
-#[must_use]
-pub fn rows(both: &Autoscaled) -> Vec<[String; 3]> {
+fn rows(both: &Autoscaled) -> Vec<[String; 3]> {
     let row = |name: &str, of: fn(&Efficiency) -> String| {
         [name.to_owned(), of(&both.as_submitted), of(&both.autoscaled)]
     };
@@ -70,9 +67,8 @@ pub fn rows(both: &Autoscaled) -> Vec<[String; 3]> {
 }
 
 /// Formats the figures as a table.
-#[must_use]
-pub fn of_autoscaled(title: &str, both: &Autoscaled) -> String {
-    table([title, "as submitted", "autoscaled"]).add_rows(rows(both)).to_string()
+pub(crate) fn of_autoscaled(both: &Autoscaled) -> String {
+    table(["metric", "as submitted", "autoscaled"]).add_rows(rows(both)).to_string()
 }
 
 /// Formats a number with grouped digits and one decimal.

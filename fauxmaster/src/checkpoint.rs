@@ -1,9 +1,9 @@
 //! The state of a long replay in a file, from which the replay can go on.
 //!
 //! The file is compressed with gzip and has two lines of JSON: which replay it is, and its state. The first has the
-//! [key](Run::key) of the run; `released` reads what earlier releases wrote there.
+//! [key](Run::key) of the run; `stored` reads what earlier releases wrote there.
 
-mod released;
+mod stored;
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, BufWriter, ErrorKind, Write};
@@ -74,7 +74,7 @@ impl Checkpoint {
     /// Resolves the options of a command. One that wrote the file with an earlier release keeps the defaults of that.
     pub(crate) fn resolve(&self, mut config: RunConfig) -> anyhow::Result<Run> {
         if let Some((Header { options: stored, .. }, _)) = self.open()? {
-            released::keep_defaults(&stored, &mut config);
+            stored::keep_defaults(&stored, &mut config);
         }
         config.resolve()
     }
@@ -98,8 +98,8 @@ impl Checkpoint {
         let Some((Header { options: stored, outputs, .. }, text)) = self.open()? else {
             return Ok(None);
         };
-        let config = match released::is_its(&stored) {
-            true => released::config(&stored, run),
+        let config = match stored::is_its(&stored) {
+            true => stored::config(&stored, run),
             false => config_of(&stored),
         };
         let config = config.with_context(|| {

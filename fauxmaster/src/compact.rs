@@ -174,28 +174,18 @@ pub struct Compaction<'a> {
 /// Compacts the trace's cell. `progress` is called after each trial with the number of finished
 /// trials. Trials run on rayon's current threads; the result is the same on any number of them.
 ///
+/// The costs are those of the first trial, and censored if any is.
+///
 /// # Errors
 /// If the options make no sense, or the workload does not fit on any number of copies.
 pub fn compact(
-    trace: &Trace,
-    options: &CompactOptions,
-    progress: &(dyn Fn(usize) + Sync),
-) -> Result<CompactReport, CompactError> {
-    Ok(compact_by(trace, options, CompactRules::default(), progress)?.0)
-}
-
-/// Does the same by other rules. The costs are those of the first trial, and censored if any is.
-///
-/// # Errors
-/// If the options make no sense, or the workload does not fit.
-pub fn compact_by(
     trace: &Trace,
     options: &CompactOptions,
     rules: CompactRules,
     progress: &(dyn Fn(usize) + Sync),
 ) -> Result<(CompactReport, Costs), CompactError> {
     let began = Instant::now();
-    let problem = Compaction::with_rules(trace, options, rules)?;
+    let problem = Compaction::new(trace, options, rules)?;
     let (clones, trials) = match options.clones {
         Some(clones) => (clones, problem.trials(clones, progress)?),
         None => problem.trials_on_enough(progress)?,
@@ -222,15 +212,7 @@ impl<'a> Compaction<'a> {
     ///
     /// # Errors
     /// If there is nothing to compact, or the options make no sense.
-    pub fn new(trace: &'a Trace, options: &'a CompactOptions) -> Result<Self, CompactError> {
-        Self::with_rules(trace, options, CompactRules::default())
-    }
-
-    /// Does the same by other rules.
-    ///
-    /// # Errors
-    /// As [`new`](Self::new) does.
-    pub fn with_rules(
+    pub fn new(
         trace: &'a Trace,
         options: &'a CompactOptions,
         rules: CompactRules,

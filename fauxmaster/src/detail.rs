@@ -1,72 +1,49 @@
-//! How much a replay prints: `--brief`, `--full`, or what suits the standard output.
-
-use std::io::{self, IsTerminal};
+//! How much a replay prints: a summary, or with `--full` everything.
 
 use terminal::counted;
 use traces::ExtendedDoctor;
 use traces::{Finding, FindingKind};
 use warnings::Note;
 
-use crate::units::Units;
-
 /// Maximum number of lines of brief output, including the notes and warnings on standard error.
-pub const BRIEF_LINES_MAX: usize = 25;
+pub(crate) const BRIEF_LINES_MAX: usize = 25;
 
 /// Maximum number of lines that brief output spends on the notes of the trace reader.
 const BRIEF_NOTES_MAX: usize = 6;
 
 /// The options that choose the [`Detail`].
-#[derive(clap::Args, Clone, Copy, Debug, Default)]
-pub struct DetailArgs {
-    /// Print a summary of at most 25 lines (the default on a terminal).
+#[derive(clap::Args, Clone, Copy, Debug)]
+pub(crate) struct DetailArgs {
+    /// Print a summary of at most 25 lines (the default).
     #[arg(long, overrides_with = "full", conflicts_with = "json")]
     brief: bool,
-    /// Print all results and notes (the default in a pipe).
+    /// Print all results and notes.
     #[arg(long, overrides_with = "brief")]
     full: bool,
 }
 
 impl DetailArgs {
-    /// Returns the chosen detail. JSON output comes with all notes, also on a terminal.
-    #[must_use]
-    pub fn detail(self, is_json: bool) -> Detail {
-        if self.full {
-            Detail::Full
-        } else if self.brief || !is_json && io::stdout().is_terminal() {
-            Detail::Brief
-        } else {
-            Detail::Piped
-        }
+    /// Returns the chosen detail. JSON output comes with all notes.
+    pub(crate) const fn detail(self, is_json: bool) -> Detail {
+        if self.full || is_json { Detail::Full } else { Detail::Brief }
     }
 }
 
 /// How much a replay prints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Detail {
+pub(crate) enum Detail {
     /// A summary that fits on a screen.
     Brief,
-    /// Everything, formatted for a person.
+    /// Everything.
     Full,
-    /// Everything, in the released format that scripts may parse.
-    Piped,
 }
 
 impl Detail {
-    /// Returns how tables choose the units of durations.
-    #[must_use]
-    pub const fn units(self) -> Units {
-        match self {
-            Self::Brief | Self::Full => Units::PerColumn,
-            Self::Piped => Units::PerValue,
-        }
-    }
-
     /// Returns the notes of the trace reader that are printed before the replay starts.
     ///
     /// If brief output has no room for all notes, it keeps the most important ones.
-    #[must_use]
-    pub fn notes(self, doctor: &ExtendedDoctor) -> Vec<String> {
-        if self != Self::Brief || doctor.findings.len() <= BRIEF_NOTES_MAX {
+    pub(crate) fn notes(self, doctor: &ExtendedDoctor) -> Vec<String> {
+        if self == Self::Full || doctor.findings.len() <= BRIEF_NOTES_MAX {
             return doctor.lines(|_| true);
         }
         let mut findings = Vec::from_iter(&doctor.findings);
@@ -108,16 +85,15 @@ fn rank(finding: &Finding, note: Option<&Note>) -> u8 {
 
 /// What a replay prints when it has ended.
 #[derive(Debug)]
-pub struct Printed {
+pub(crate) struct Printed {
     /// The text for standard output.
-    pub text: String,
+    pub(crate) text: String,
     /// The lines for standard error.
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Cuts a list to `line_count` lines, at least one. The last line then counts what is left out, as `noun`s.
-#[must_use]
-pub fn shortened(mut lines: Vec<String>, line_count: usize, noun: &str) -> Vec<String> {
+pub(crate) fn shortened(mut lines: Vec<String>, line_count: usize, noun: &str) -> Vec<String> {
     if lines.len() > line_count.max(1) {
         let left_out = lines.split_off(line_count.saturating_sub(1));
         lines.push(format!("add --full to see {}", counted(left_out.len(), noun)));

@@ -19,9 +19,9 @@ pub enum Focus {
 /// A metric by its key and its statistic.
 pub type Measure = [&'static str; 2];
 
-/// What is shown beside the main metrics if a log has starts.
-pub const AGAINST_RECORD: [Measure; 2] =
-    [["wait_over_recorded", "value"], ["wait_rank_correlation", "value"]];
+/// What a study shows beside the main metrics if a log has starts.
+const AGAINST_RECORD: [&str; 3] =
+    ["recorded_wait_s", "wait_over_recorded", "wait_rank_correlation"];
 
 /// Metrics that a replay has only if its options or its input ask for them, so that they are what the user came for.
 pub const ASKED_FOR: &[&str] = &[
@@ -39,6 +39,7 @@ pub const ASKED_FOR: &[&str] = &[
     "scheduler_busyness",
     "conflict_fraction",
     "recorded_wait_s",
+    "nodes_after_drain",
 ];
 
 impl Focus {
@@ -54,12 +55,6 @@ impl Focus {
         } else {
             Self::Placement
         }
-    }
-
-    /// Whether the times of whole jobs decide.
-    #[must_use]
-    pub const fn is_of_jobs(self) -> bool {
-        matches!(self, Self::Jobs | Self::Gpus)
     }
 
     /// Returns the metrics that are shown first.
@@ -93,26 +88,27 @@ impl Focus {
         }
     }
 
-    /// Returns the metric of a verdict, and the one that takes its place where many jobs are censored. Less is better in
-    /// both.
+    /// Returns the most important metric, of which less is better.
     #[must_use]
-    pub const fn decisive(self) -> [Measure; 2] {
+    pub const fn decisive(self) -> Measure {
         match self {
-            Self::Placement => [["cpu_waiting", "value"]; 2],
-            Self::Nodes => [["nodes_in_use", "value"]; 2],
-            Self::Jobs => [["wait_s", "mean"], ["cpu_waiting", "value"]],
-            Self::Gpus => [["completion_time_s", "mean"], ["gpu_waiting", "value"]],
+            Self::Placement => ["cpu_waiting", "value"],
+            Self::Nodes => ["nodes_in_use", "value"],
+            Self::Jobs => ["wait_s", "mean"],
+            Self::Gpus => ["completion_time_s", "mean"],
         }
     }
 
     /// Returns the names of the metrics that a study of a history shows beside the usual ones.
     pub(crate) fn names_for(history: &History, resamples: bool) -> Vec<String> {
-        let own = Some(Self::of(history)).filter(|&it| it != Self::Placement).map(Self::main);
-        let record = (!history.log.starts.is_empty() && !resamples).then_some(AGAINST_RECORD);
-        let all = own.into_iter().flatten().chain(
-            record.into_iter().flat_map(|it| [["recorded_wait_s", "value"]].into_iter().chain(it)),
-        );
-        all.map(|it| it.join(".").trim_end_matches(".value").to_owned()).collect()
+        let focus = Self::of(history);
+        let main = (focus != Self::Placement).then(|| focus.main()).into_iter().flatten();
+        let mut names: Vec<String> =
+            main.map(|measure| measure.join(".").trim_end_matches(".value").to_owned()).collect();
+        if !history.log.starts.is_empty() && !resamples {
+            names.extend(AGAINST_RECORD.map(str::to_owned));
+        }
+        names
     }
 }
 

@@ -20,7 +20,7 @@
 //! - [`live`]: answers questions about a live cell from its cell file; [`live::virtual_cell`] runs
 //!   a whole cell under a virtual clock.
 //! - `run`: the one description of a replay, which the crate `replay` runs.
-//! - [`replay`], [`scenario`] and [`autoscaling`]: the values of its options, and its tables.
+//! - [`replay`] and [`autoscaling`]: its tables. `detail`, [`focus`] and [`units`]: how much they show, and how.
 //! - [`metrics`] and [`records`]: its metrics as tables, and its CSV files.
 //! - [`work`]: what is replayed: a recorded history, or a synthetic one.
 //! - [`reading`]: options that say how a trace is read.
@@ -29,15 +29,13 @@
 //! - [`report`], [`table`] and [`notes`]: results as data, results as tables, and what is odd about
 //!   a trace.
 //! - [`program`]: the command line of all this, also for programs that add a policy of their own.
-//! - [`args`] and [`cli`]: what the command lines of this workspace have in common. `ordered`: one more order.
-//! - `compat`: released types that nothing here uses.
+//! - [`args`]: what the command lines of this workspace have in common.
 //!
 //! Source: Borg (EuroSys '15) §3.1 ("Fauxmaster"), §5.1 (cell compaction).
 
 pub mod args;
 pub mod autoscaling;
 pub mod checkpoint;
-pub mod cli;
 pub mod interrupt;
 pub mod kube;
 pub mod live;
@@ -52,7 +50,6 @@ pub mod reading;
 pub mod records;
 pub mod replay;
 pub mod report;
-pub mod scenario;
 pub mod skewed_interval;
 pub mod stats;
 pub mod table;
@@ -62,12 +59,10 @@ pub mod workload;
 
 mod bound;
 pub mod compact;
-mod compat;
-pub mod detail;
+mod detail;
 pub mod focus;
 mod inflate;
 mod operations;
-pub mod ordered;
 mod pack;
 mod placements;
 pub mod run;

@@ -4,9 +4,9 @@ use replay::Report;
 use replay::metrics::{Row, Unit};
 use serde::Serialize;
 use terminal::table;
+use terminal::table::defuse;
 
-use crate::records::defuse;
-use crate::units::{ColumnFormat, Units};
+use crate::units::ColumnFormat;
 
 /// A row of a long table of metrics.
 #[derive(Debug, Serialize)]
@@ -34,26 +34,15 @@ pub fn amount(value: f64, unit: Unit) -> String {
     ColumnFormat::default().amount(value, unit)
 }
 
-/// Formats the value of a row, with `≥` before a lower bound.
-#[must_use]
-pub fn shown(row: &Row<'_>) -> String {
-    ColumnFormat::default().shown(row)
-}
-
 /// Formats all metrics for the cell and each band, and those of jobs by size and by width.
 #[must_use]
 pub fn tables(report: &Report) -> String {
-    tables_in(report, Units::PerValue)
-}
-
-/// Formats the tables of [`tables`] with a choice of units.
-pub(crate) fn tables_in(report: &Report, units: Units) -> String {
     let rows = report.metrics.rows();
     let of = |title: &str, groupings: &[&str]| {
         let rows: Vec<&Row<'_>> = rows.iter().filter(|row| groupings.contains(&row.by)).collect();
         let groups = distinct(rows.iter().map(|row| row.group));
         // Readers compare along the rows too, so the columns share their unit.
-        let format = units.column_of(rows.iter().copied());
+        let format = ColumnFormat::of_rows(rows.iter().copied());
         let mut all = table([title].into_iter().chain(groups.iter().copied()));
         for label in distinct(rows.iter().map(|row| row.label())) {
             let find = |group| rows.iter().find(|row| row.group == group && row.label() == label);
@@ -96,10 +85,9 @@ pub fn accounting(report: &Report) -> String {
 /// States offered load, start, queue order and accounting.
 #[must_use]
 pub fn setting(report: &Report) -> String {
-    let load = report.offered_load.map(|load| {
-        let peak = load.peak.map(|it| format!(", at its peak {it:.2}")).unwrap_or_default();
-        format!("{:.3} ({}){peak}", load.value, load.resource)
-    });
+    let load = report
+        .offered_load
+        .map(|load| format!("{:.3} ({}), at its peak {:.2}", load.value, load.resource, load.peak));
     format!(
         "offered load {}, start {}, queue {}{}, accounting {}{}",
         load.as_deref().unwrap_or("not measured"),

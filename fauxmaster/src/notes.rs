@@ -13,9 +13,9 @@ use traces::{Concerns, Finding, FindingKind, Trace};
 use traces::{ExtendedDoctor, Notes};
 use warnings::{Note, Spelling, Warning};
 
-use crate::cli::complain;
 use crate::kube;
 use crate::pack::Start;
+use terminal::complain;
 
 /// Returns the notes that concern a packing by these policies from this start; without policies,
 /// all notes.
@@ -26,7 +26,7 @@ pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
     lines(trace, doctor, policies, start, Spelling::CommandLine)
 }
 
-/// Returns all notes in the words of a front end. This is unstable.
+/// Returns all notes in the words of a front end.
 #[must_use]
 pub fn spelled(extended: &ExtendedTrace, spelling: Spelling) -> Vec<String> {
     lines(&extended.trace, extended.doctor(), &[], Start::Empty, spelling)
@@ -68,7 +68,7 @@ fn lines(
 }
 
 /// Returns the lines of a doctor. A data frame of Python has no file that its user knows of, so its lines name no path,
-/// and leave out what only repeats the frame. This is unstable.
+/// and leave out what only repeats the frame.
 #[must_use]
 pub fn spelled_lines(doctor: &ExtendedDoctor, spelling: Spelling) -> Vec<String> {
     let keeps_names = |mapping: &str| {

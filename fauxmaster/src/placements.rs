@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Host, TaskId, TaskState};
 use serde::Serialize;
+use terminal::table::defuse;
 
 use crate::kube::pod_name;
 use crate::pack::{Packing, Start};
-use crate::records::defuse;
 
 /// A row of the CSV file; `docs/reference/packing.md` explains the columns.
 #[derive(Debug, Serialize)]

@@ -5,8 +5,8 @@
 use std::sync::OnceLock;
 
 use anyhow::Context;
+use replay::Report;
 use replay::both::Both;
-use replay::replayed::Replayed;
 use replay::{Options, Watch};
 use scheduler::Policy;
 
@@ -84,12 +84,12 @@ pub(crate) fn replay(
     work: &Work,
     options: &Options,
     watch: &mut dyn Watch,
-) -> anyhow::Result<Replayed> {
+) -> anyhow::Result<Report> {
     let name = options.policy.name();
     let mut report = None;
     loader(name)?.replay(name, &mut |custom, of_policy| {
         let options = Options { policy: run.options(custom)?.policy, ..options.clone() };
-        report = Some(work.try_replay(&options, &mut Both::new(watch, of_policy), false, None)?);
+        report = Some(work.replay(&options, &mut Both::new(watch, of_policy), false, None)?);
         Ok(Measured::default())
     })?;
     report.context("the policy was not run")

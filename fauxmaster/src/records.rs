@@ -5,11 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
-pub use terminal::table::defuse;
 use user_files::{OutputFile, check_output};
 
 /// A CSV file in the making. Dropped before [`CsvFile::finish`], it leaves nothing behind, unless a checkpoint refers to it.
-/// This is unstable.
 #[derive(Debug)]
 pub struct CsvFile {
     path: PathBuf,
@@ -57,6 +55,10 @@ fn fields_of(row: impl Serialize) -> csv::Result<csv::ByteRecord> {
 }
 
 impl CsvFile {
+    /// Begins a file, which replaces `path` only when it is finished.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
     pub fn create(path: &Path) -> anyhow::Result<Self> {
         let output = OutputFile::create(path).with_context(|| cannot_write(path))?;
         let file = output.as_file().try_clone().with_context(|| cannot_write(path))?;
@@ -109,6 +111,10 @@ impl CsvFile {
         Ok(about.with_context(|| cannot_write(&self.path))?.len())
     }
 
+    /// Appends a row.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
     pub fn write(&mut self, row: impl Serialize) -> anyhow::Result<()> {
         self.missing_header = None;
         match self.column_limit {
@@ -119,6 +125,10 @@ impl CsvFile {
         .with_context(|| cannot_write(&self.path))
     }
 
+    /// Completes the file, and gives it its name.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
     pub fn finish(mut self) -> anyhow::Result<()> {
         if let Some(columns) = self.missing_header {
             self.writer.write_record(columns).with_context(|| cannot_write(&self.path))?;

@@ -1,14 +1,13 @@
-//! The tables of replays, and the values of their options.
+//! The tables of replays.
 
+use replay::metrics::Unit;
 use replay::{BandReport, Point, Quantiles, Report};
 use terminal::{grouped, percent, table};
 use traces::sample::Sample;
 
 use crate::autoscaling::of_autoscaled;
-pub use crate::compat::ReplayArgs;
-pub use crate::run::choices::{AfterEvictionName, ChildrenName, NeverRanName, ReclaimName};
-pub use crate::run::values::{AwayArg, FactorArg, ShareArg, TimeArg};
-use crate::units::{ColumnFormat, Units};
+use crate::metrics::amount;
+use crate::units::ColumnFormat;
 
 /// Formats a moment of a replay as a line.
 #[must_use]
@@ -25,13 +24,8 @@ pub fn of_point(point: &Point) -> String {
 /// Formats the figures of a replay.
 #[must_use]
 pub fn of_replay(report: &Report) -> String {
-    of_replay_in(report, Units::PerValue)
-}
-
-/// Formats the figures of a replay with a choice of units.
-pub(crate) fn of_replay_in(report: &Report, units: Units) -> String {
     let quantiles = |band: &BandReport| [band.wait_s.p50, band.wait_s.p90, band.wait_s.p99];
-    let format = units.column(report.bands.iter().flat_map(quantiles).flatten());
+    let format = ColumnFormat::of_durations(report.bands.iter().flat_map(quantiles).flatten());
     let mut waits = table([
         "band",
         "submitted",
@@ -53,13 +47,9 @@ pub(crate) fn of_replay_in(report: &Report, units: Units) -> String {
         "evictions per task-week",
         "core-hours lost",
     ]);
-    let rows = report.metrics.rows();
-    let lost_core_hours = |band: &BandReport| {
-        let id = ["lost_work_core_hours", "value", "band", band.band.name()];
-        rows.iter().find(|row| row.id() == id).map_or(0.0, |row| row.value)
-    };
     for band in report.bands.iter().rev() {
         let BandReport { wait_s, .. } = band;
+        let metric = |key| report.metrics.of_band(key, band.band).unwrap_or(0.0);
         waits.add_row([
             band.band.name().to_owned(),
             grouped(band.submitted),
@@ -75,11 +65,11 @@ pub(crate) fn of_replay_in(report: &Report, units: Units) -> String {
             grouped(band.finished),
             grouped(band.failed),
             grouped(band.killed_running + band.killed_waiting + band.restarted),
-            grouped(band.preempted),
+            amount(metric("preemptions"), Unit::Number),
             grouped(band.machine_removed),
             grouped(band.out_of_room),
-            format!("{:.3}", band.evictions_per_task_week),
-            format!("{:.1}", lost_core_hours(band)),
+            format!("{:.3}", metric("evictions_per_task_week")),
+            format!("{:.1}", metric("lost_work_core_hours")),
         ]);
     }
     let tasks = &report.tasks;
@@ -91,11 +81,10 @@ pub(crate) fn of_replay_in(report: &Report, units: Units) -> String {
          the running CPU\n\
          {begun} submissions: {ended} ended, {running} run, {waiting} wait, {held} are held back or wait \
          for a machine of their own{autoscaled}",
-        autoscaled = report
-            .autoscaling
-            .map_or(String::new(), |both| format!("\n{}", of_autoscaled("metric", &both))),
+        autoscaled =
+            report.autoscaling.map_or(String::new(), |both| format!("\n{}", of_autoscaled(&both))),
         setting = crate::metrics::setting(report),
-        metrics = crate::metrics::tables_in(report, units),
+        metrics = crate::metrics::tables(report),
         policy = report.policy,
         accounting = match report.accounting {
             "usage" => "reservations that follow usage",

@@ -3,7 +3,7 @@
 use scheduler::Snapshot;
 use scheduler::why::{Explanation, InKubernetes};
 use terminal::{Table, counted};
-pub use terminal::{grouped, percent, table};
+use terminal::{grouped, percent, table};
 
 use crate::compact::{CompactRules, MachineOrder};
 use crate::kube::check::{CheckReport, PluginResult};
@@ -121,13 +121,7 @@ pub fn of_pack(report: &PackReport) -> String {
 
 /// Formats the figures of a compaction.
 #[must_use]
-pub fn of_compact(report: &CompactReport) -> String {
-    of_compact_by(report, CompactRules::default())
-}
-
-/// Does the same for a compaction by other rules.
-#[must_use]
-pub fn of_compact_by(report: &CompactReport, rules: CompactRules) -> String {
+pub fn of_compact(report: &CompactReport, rules: CompactRules) -> String {
     let mut trials = table(["trial", "machines", "lower bound", "above the bound"]);
     for (index, (&machines, &bound)) in
         report.machines_by_trial.iter().zip(&report.lower_bound_by_trial).enumerate()
@@ -187,7 +181,7 @@ pub(crate) fn of_transformed(
     let (transform, cells) = (&compacted.transform, counted(compacted.cell_count, "cell"));
     format!(
         "changed by --transform {transform}: {cells}{unfit}\n{}",
-        of_compact_by(&compacted.report, rules)
+        of_compact(&compacted.report, rules)
     )
 }
 

@@ -20,7 +20,7 @@ use serde::Serialize;
 use traces::Trace;
 
 use crate::compact::{
-    CompactError, CompactOptions, CompactRules, Compaction, Costs, PENDING_ALLOWANCE, compact_by,
+    CompactError, CompactOptions, CompactRules, Compaction, Costs, PENDING_ALLOWANCE, compact,
     nearest_rank,
 };
 use crate::report::CompactReport;
@@ -141,24 +141,11 @@ pub struct Transformed {
     pub(crate) costs: Costs,
 }
 
-/// Does the same as [`compact()`](crate::compact()) with a changed workload.
+/// Does the same as [`compact()`] with a changed workload.
 ///
 /// # Errors
-/// As [`compact()`](crate::compact()), for any of the cells.
+/// As [`compact()`], for any of the cells.
 pub fn compact_transformed(
-    trace: &Trace,
-    options: &CompactOptions,
-    transform: Transform,
-    progress: &(dyn Fn(usize) + Sync),
-) -> Result<Transformed, CompactError> {
-    compact_with(trace, options, TransformArgs { transform, ..TransformArgs::default() }, progress)
-}
-
-/// Does the same by other rules too.
-///
-/// # Errors
-/// As [`compact_transformed`].
-pub fn compact_with(
     trace: &Trace,
     options: &CompactOptions,
     TransformArgs { transform, rules }: TransformArgs,
@@ -167,7 +154,7 @@ pub fn compact_with(
     let name = transform.to_string();
     if transform == Transform::None {
         let ((report, costs), unfit_by_trial) =
-            (compact_by(trace, options, rules, progress)?, vec![0; options.trials]);
+            (compact(trace, options, rules, progress)?, vec![0; options.trials]);
         return Ok(Transformed { report, transform: name, cell_count: 1, unfit_by_trial, costs });
     }
     let began = Instant::now();
@@ -361,7 +348,9 @@ mod tests {
     fn run(trace: &Trace, transform: &str, accounting: Accounting, trials: usize) -> Transformed {
         let options = CompactOptions::new(Policy::by_name("best-fit").unwrap(), 1);
         let options = CompactOptions { trials, accounting, ..options };
-        compact_transformed(trace, &options, transform.parse().unwrap(), &|_| ()).unwrap()
+        let changes =
+            TransformArgs { transform: transform.parse().unwrap(), ..TransformArgs::default() };
+        compact_transformed(trace, &options, changes, &|_| ()).unwrap()
     }
 
     fn needs(trace: &Trace, transform: &str) -> (usize, usize) {

@@ -27,43 +27,6 @@ impl TimeUnit {
     }
 }
 
-/// How a table chooses the units of its durations.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Units {
-    /// All durations of a column have one unit, so that a reader can compare them.
-    PerColumn,
-    /// Each duration has the unit that suits its size. Piped output was released like this.
-    PerValue,
-}
-
-impl Units {
-    /// Returns the format of a column with these durations, which are in seconds.
-    ///
-    /// A shared unit is small enough that the shortest duration keeps three digits, unless that duration is
-    /// negligible compared with the longest one.
-    pub fn column(self, durations: impl IntoIterator<Item = f64>) -> ColumnFormat {
-        if self == Self::PerValue {
-            return ColumnFormat::default();
-        }
-        let sizes: Vec<f64> =
-            durations.into_iter().map(f64::abs).filter(|&size| size > 0.0).collect();
-        let shortest = sizes.iter().copied().fold(f64::INFINITY, f64::min);
-        let longest = sizes.iter().copied().fold(0.0, f64::max);
-        let largest_unit_s = shortest.max(longest / SPAN_MAX).min(TimeUnit::of(longest).seconds);
-        let unit = [HOURS, MINUTES].into_iter().find(|unit| unit.seconds <= largest_unit_s);
-        ColumnFormat { time_unit: Some(unit.unwrap_or(SECONDS)) }
-    }
-
-    /// Returns the format of a column that shows these metrics.
-    pub fn column_of<'r, 'm: 'r>(
-        self,
-        rows: impl IntoIterator<Item = &'r Row<'m>>,
-    ) -> ColumnFormat {
-        let durations = rows.into_iter().filter(|row| row.metric.unit == Unit::Seconds);
-        self.column(durations.map(|row| row.value))
-    }
-}
-
 /// Formats the values of one column. By default, each duration has its own unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ColumnFormat {
@@ -71,6 +34,26 @@ pub struct ColumnFormat {
 }
 
 impl ColumnFormat {
+    /// Returns the format of a column with these durations, which are in seconds.
+    ///
+    /// They share a unit, so that a reader can compare them. It is small enough that the shortest duration keeps three digits, unless that duration is
+    /// negligible compared with the longest one.
+    pub fn of_durations(durations: impl IntoIterator<Item = f64>) -> Self {
+        let sizes: Vec<f64> =
+            durations.into_iter().map(f64::abs).filter(|&size| size > 0.0).collect();
+        let shortest = sizes.iter().copied().fold(f64::INFINITY, f64::min);
+        let longest = sizes.iter().copied().fold(0.0, f64::max);
+        let largest_unit_s = shortest.max(longest / SPAN_MAX).min(TimeUnit::of(longest).seconds);
+        let unit = [HOURS, MINUTES].into_iter().find(|unit| unit.seconds <= largest_unit_s);
+        Self { time_unit: Some(unit.unwrap_or(SECONDS)) }
+    }
+
+    /// Returns the format of a column that shows these metrics.
+    pub fn of_rows<'r, 'm: 'r>(rows: impl IntoIterator<Item = &'r Row<'m>>) -> Self {
+        let durations = rows.into_iter().filter(|row| row.metric.unit == Unit::Seconds);
+        Self::of_durations(durations.map(|row| row.value))
+    }
+
     /// Formats a value with about three digits.
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "far below 2^63")]
@@ -109,18 +92,18 @@ impl ColumnFormat {
 mod tests {
     use super::*;
 
-    fn column(units: Units, durations: [f64; 2]) -> [String; 2] {
-        durations.map(|seconds| units.column(durations).amount(seconds, Unit::Seconds))
+    fn column(durations: [f64; 2]) -> [String; 2] {
+        durations
+            .map(|seconds| ColumnFormat::of_durations(durations).amount(seconds, Unit::Seconds))
     }
 
     #[test]
     fn a_column_has_one_unit_in_which_its_shortest_duration_keeps_its_digits() {
-        assert_eq!(column(Units::PerValue, [1788.0, 895.0]), ["29.8 min", "895 s"]);
-        assert_eq!(column(Units::PerColumn, [1788.0, 895.0]), ["29.8 min", "14.9 min"]);
-        assert_eq!(column(Units::PerColumn, [0.5, 8280.0]), ["0.50 s", "8,280 s"]);
-        assert_eq!(column(Units::PerColumn, [6.0, 172_800.0]), ["0.10 min", "2,880 min"]);
-        assert_eq!(column(Units::PerColumn, [0.0, 8280.0]), ["0 h", "2.30 h"]);
-        assert_eq!(column(Units::PerColumn, [411.0, -500.0]), ["411 s", "−500 s"]);
-        assert_eq!(column(Units::PerColumn, [0.0, 0.0]), ["0 s", "0 s"]);
+        assert_eq!(column([1788.0, 895.0]), ["29.8 min", "14.9 min"]);
+        assert_eq!(column([0.5, 8280.0]), ["0.50 s", "8,280 s"]);
+        assert_eq!(column([6.0, 172_800.0]), ["0.10 min", "2,880 min"]);
+        assert_eq!(column([0.0, 8280.0]), ["0 h", "2.30 h"]);
+        assert_eq!(column([411.0, -500.0]), ["411 s", "−500 s"]);
+        assert_eq!(column([0.0, 0.0]), ["0 s", "0 s"]);
     }
 }

@@ -8,17 +8,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use replay::engine::baseline::replay_with_baseline;
-use replay::engine::stretches::try_replay;
-use replay::failure::Failure;
 use replay::fewest::HarmLimits;
 use replay::offered_load::OfferedLoad;
-use replay::replayed::Replayed;
 use replay::speeds::Speeds;
 use replay::steady::Steady;
 use replay::synthetic::{Spec, Synthetic};
 use replay::what_if::{self, Factor};
-use replay::{Options, Paused, Report, Scenario, Stretches, Unbalanced, Watch, Whole};
+use replay::{
+    Failure, Options, Paused, Report, Scenario, Stretches, Watch, Whole, replay_autoscaled,
+    replay_in_stretches,
+};
 use traces::history::{History, HistoryOptions};
 use traces::name::TraceName;
 use traces::reading::MachineForm;
@@ -33,9 +32,6 @@ pub(crate) use self::fewest::is_enough;
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
 
-pub(crate) const IN_MEMORY: &str =
-    "the released functions read work into memory, where a change cannot fail";
-
 const NOT_DRAWN_FROM: &str = "no workload can be drawn from a Kubernetes recording";
 
 /// The work of a replay.
@@ -46,7 +42,7 @@ pub struct Work {
     /// The name of the recording.
     name: Arc<TraceName>,
     synthetic: Option<Spec>,
-    /// The jobs of a long trace. The released functions that read work never leave them on disk.
+    /// The jobs of a long trace, if they stay on disk.
     stream: Option<Arc<Stream>>,
     /// The steady cell that `recording` is, with the recording that it was drawn from.
     steady: Option<(Steady, Arc<History>)>,
@@ -89,7 +85,7 @@ pub fn load(trace: &str, options: ReadOptions) -> anyhow::Result<Trace> {
     Ok(load_extended(trace, options)?.trace)
 }
 
-/// Does the same as [`load`], and keeps the values of the notes. This is unstable.
+/// Does the same as [`load`], and keeps the values of the notes.
 pub fn load_extended(trace: &str, options: ReadOptions) -> anyhow::Result<ExtendedTrace> {
     let name = TraceName::new(trace);
     let Some(at) = name.options().at.as_ref().filter(|_| is_generated(&name)) else {
@@ -228,7 +224,7 @@ impl Work {
         );
         let history = &mut self.recording;
         let ends_later = history.has_steps() && self.name.options().length.is_none();
-        self.warnings.extend(speeds.apply_to(history)?);
+        self.warnings.extend(speeds.apply(history)?);
         if ends_later {
             let ends_us = history.unhindered_us().into_iter().map(|it| it.1);
             history.end_us = ends_us.filter(|&us| us < u64::MAX).fold(history.end_us, u64::max);
@@ -243,7 +239,7 @@ impl Work {
             && self.recording.log.profiles.values().any(|it| it.unit != WorkUnit::Time)
     }
 
-    /// Returns the recording, or all of the synthetic trace that is drawn from it. This is unstable.
+    /// Returns the recording, or all of the synthetic trace that is drawn from it.
     #[must_use]
     pub fn into_history(self) -> History {
         let Some(spec) = &self.synthetic else { return self.recording };
@@ -337,7 +333,7 @@ impl Work {
         }
     }
 
-    /// Lets prepared work run on to a fixed time, instead of until nothing runs. This is unstable.
+    /// Lets prepared work run on to a fixed time, instead of until nothing runs.
     pub fn end_drain_at(&mut self, until_us: u64) {
         self.scenario.drains = false;
         self.run_until(until_us.max(self.window_us().1));
@@ -351,12 +347,10 @@ impl Work {
     }
 
     /// Draws other jobs of the same kind, as many as arrived.
-    pub fn draw_jobs(&mut self, seed: u64) {
-        self.try_draw_jobs(seed).expect(IN_MEMORY);
-    }
-
-    /// Does the same, also for work on disk. This is unstable.
-    pub fn try_draw_jobs(&mut self, seed: u64) -> Result<(), TraceError> {
+    ///
+    /// # Errors
+    /// If the work is on disk, and cannot be read or written.
+    pub fn draw_jobs(&mut self, seed: u64) -> Result<(), TraceError> {
         if let Some((steady, from)) = &mut self.steady {
             steady.seed = scheduler::mix(steady.seed) ^ seed;
             self.recording = steady.history(from, self.recording.end_us);
@@ -365,7 +359,7 @@ impl Work {
         match &mut self.synthetic {
             Some(spec) => spec.seed = scheduler::mix(spec.seed) ^ seed,
             None => self.change_numbered(&mut |piece| {
-                let copies = what_if::copy_for_resample(&mut piece.history, seed);
+                let copies = what_if::draw_jobs(&mut piece.history, seed);
                 piece.add_copies(&copies);
             })?,
         }
@@ -373,15 +367,11 @@ impl Work {
     }
 
     /// Changes the work that arrives to `factor` times as much.
-    pub fn change_load(&mut self, factor: Factor, seed: u64) {
-        self.try_change_load(factor, seed).expect(IN_MEMORY);
-    }
-
-    pub(crate) fn try_change_load(&mut self, factor: Factor, seed: u64) -> Result<(), TraceError> {
+    pub(crate) fn change_load(&mut self, factor: Factor, seed: u64) -> Result<(), TraceError> {
         match &mut self.synthetic {
             Some(spec) => spec.load *= factor.value(),
             None => self.change_numbered(&mut |piece| {
-                let copies = what_if::copy_for_load(&mut piece.history, factor, seed);
+                let copies = what_if::change_load(&mut piece.history, factor, seed);
                 piece.add_copies(&copies);
             })?,
         }
@@ -391,70 +381,53 @@ impl Work {
     /// Replays the work under a policy. With `pauses`, the observer now and then gets a state from
     /// which the replay can go on, as `paused`.
     ///
-    /// A replay that makes no progress ends there, and the first warning of its report names the cause.
-    ///
     /// # Errors
-    /// If tasks were lost or counted twice, which would be an error of this program.
+    /// If the replay loses tasks, makes no progress or breaks an invariant.
     pub fn replay(
         &self,
         options: &Options,
         watch: &mut dyn Watch,
         pauses: bool,
         paused: Option<Paused>,
-    ) -> Result<Report, Unbalanced> {
-        self.try_replay(options, watch, pauses, paused)
-            .map(|replayed| replayed.report)
-            .or_else(Failure::into_partial_report)
-    }
-
-    /// Does the same as [`Work::replay`], but returns an error for a replay that had to be stopped. This is unstable.
-    pub fn try_replay(
-        &self,
-        options: &Options,
-        watch: &mut dyn Watch,
-        pauses: bool,
-        paused: Option<Paused>,
-    ) -> Result<Replayed, Failure> {
+    ) -> Result<Report, Failure> {
         let mut stretches = self.stretches(pauses, paused.as_ref());
-        let mut replayed = if options.autoscaling.is_some() {
+        let mut report = if options.autoscaling.is_some() {
             let mut second = self.stretches(pauses, paused.as_ref().and_then(Paused::baseline));
             let copies: [&mut dyn Stretches; 2] = [stretches.as_mut(), second.as_mut()];
-            replay_with_baseline(copies, options, &self.scenario, watch, pauses, paused)?
+            replay_autoscaled(copies, options, &self.scenario, watch, pauses, paused)?
         } else {
-            try_replay(stretches.as_mut(), options, &self.scenario, watch, paused)?
+            replay_in_stretches(stretches.as_mut(), options, &self.scenario, watch, paused)?
         };
-        replayed.report.offered_load = match self.loads.get(&load::follows_usage(options)) {
+        report.offered_load = match self.loads.get(&load::follows_usage(options)) {
             _ if self.rents(options) => None,
             None if self.measures_load && !watch.is_over() => Some(self.offered_load(options)?),
             known => known.copied(),
         };
-        if let Some((load, wanted)) = replayed.offered_load.zip(self.wanted_load)
+        if let Some((load, wanted)) = report.offered_load.zip(self.wanted_load)
             && (load.value / wanted - 1.0).abs() > 0.01
         {
-            replayed.warn(Warning::OfferedLoadMissed { load: load.value, wanted });
+            report.warnings.push(Warning::OfferedLoadMissed { load: load.value, wanted });
         }
-        let tail_s = replayed.end_s - self.own_end_us.unwrap_or(self.window_us().1) as f64 / 1e6;
+        let tail_s = report.end_s - self.own_end_us.unwrap_or(self.window_us().1) as f64 / 1e6;
         let is_averaged = self
             .scenario
             .averages_end_us
-            .is_none_or(|end_us| end_us as f64 / 1e6 <= replayed.begin_s + replayed.warm_up_s);
-        if is_averaged && tail_s > (replayed.end_s - replayed.begin_s) / 4.0 {
-            replayed.warn(Warning::LongTail { hours: tail_s / 3600.0 });
+            .is_none_or(|end_us| end_us as f64 / 1e6 <= report.begin_s + report.warm_up_s);
+        if is_averaged && tail_s > (report.end_s - report.begin_s) / 4.0 {
+            report.warnings.push(Warning::LongTail { hours: tail_s / 3600.0 });
         }
         // A search ends at the edge of overload, and a batch queue is there to absorb it.
         let is_of_a_log = self.scenario.is_recorded && !self.recording.log.starts.is_empty();
         let queues = is_of_a_log
             || self.recording.gangs
             || self.scenario.queueing.settings.discipline.is_some();
-        let load = replayed.offered_load.filter(|_| self.scenario.probe.is_none() && !queues);
-        let overload = load.and_then(|load| load.overload(&replayed));
-        for warning in overload.into_iter().chain(self.warnings.iter().cloned()) {
-            replayed.warn(warning);
-        }
+        let load = report.offered_load.filter(|_| self.scenario.probe.is_none() && !queues);
+        let overload = load.and_then(|load| load.overload(&report));
+        report.warnings.extend(overload.into_iter().chain(self.warnings.iter().cloned()));
         if self.has_band_ratios {
-            replayed.report.accounting = "reclaimed-by-band";
+            report.accounting = "reclaimed-by-band";
         }
-        Ok(replayed)
+        Ok(report)
     }
 
     /// Returns the work in stretches, from the beginning or from a pause.

@@ -1,4 +1,4 @@
-//! Runs a policy as an extender of a stock kube-scheduler. This crate is unstable.
+//! Runs a policy as an extender of a stock kube-scheduler.
 //!
 //! kube-scheduler filters the nodes for a pod, and the extender narrows them down to the one that the policy chooses. If the
 //! policy gives no answer in time, all nodes are returned. The extender only reads the cluster.

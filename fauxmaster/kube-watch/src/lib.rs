@@ -1,4 +1,4 @@
-//! Follows the objects of a Kubernetes cluster. It only lists and watches. This crate is unstable.
+//! Follows the objects of a Kubernetes cluster. It only lists and watches.
 //!
 //! - This file finds the cluster as `kubectl` does, and runs the watches on a thread of their own.
 //! - `login`: kubeconfigs and credentials.

@@ -1,4 +1,4 @@
-//! The six accounts of a machine by name. The scheduler's released interface has them as an array.
+//! The six accounts of a machine by name. The scheduler's interface has them as an array.
 
 use std::ops::{Add, Sub};
 

@@ -128,7 +128,9 @@ impl LogDemand {
         }
     }
 
-    /// Returns what [`of_job_log`](crate::offered_load::of_job_log) does, once all jobs of the history have been added.
+    /// Returns the offered load as the HPC literature has it, once all jobs of the history have been added: all work, over
+    /// the capacity from the first arrival to the last. The log's end says little, because it includes recorded waits.
+    /// `None` if all jobs arrive at once.
     #[must_use]
     pub fn offered_load(mut self, history: &History) -> Option<OfferedLoad> {
         self.0.settle(u64::MAX);

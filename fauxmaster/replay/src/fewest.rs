@@ -18,7 +18,7 @@ use traces_model::history::{Arrival, History};
 use crate::metrics::collectors::Collectors;
 use crate::offered_load::{self, machine_order};
 use crate::tally::Load;
-use crate::{Options, Unbalanced, Watch, Whole};
+use crate::{Failure, Options, Watch, Whole};
 
 /// CPU, memory and GPUs, and the limits of CPU and memory that Borg's rule counts apart for production.
 type Accounts = [i128; 5];
@@ -77,7 +77,7 @@ impl Probe {
         self.lower_bound
     }
 
-    /// Returns the number of machines at which the search ends. This is unstable.
+    /// Returns the number of machines at which the search ends.
     #[must_use]
     pub const fn machines_max(self) -> usize {
         self.machines_max
@@ -89,13 +89,13 @@ impl Probe {
         Self { gives_up: false, ..self }
     }
 
-    /// Returns the same for a replay that runs to its end and names a deciding task. This is unstable.
+    /// Returns the same for a replay that runs to its end and names a deciding task.
     #[must_use]
     pub const fn seeking_deciding_task(self) -> Self {
         Self { gives_up: false, seeks_deciding_task: true, ..self }
     }
 
-    /// Returns the same with limits on the harm of overcommitment. This is unstable.
+    /// Returns the same with limits on the harm of overcommitment.
     #[must_use]
     pub fn within(self, harm_limits: HarmLimits, history: &History, options: &Options) -> Self {
         let demand = harm_limits
@@ -107,8 +107,7 @@ impl Probe {
         Self { harm_limits, hopeless_milli_cpu_us, ..self }
     }
 
-    /// Returns the same for a replay whose demand for CPU has no bound, as when a restarted task repeats its usage. This is
-    /// unstable.
+    /// Returns the same for a replay whose demand for CPU has no bound, as when a restarted task repeats its usage.
     #[must_use]
     pub const fn with_unbounded_demand(self) -> Self {
         Self { hopeless_milli_cpu_us: u128::MAX, ..self }
@@ -218,7 +217,7 @@ pub fn probe(
     options: &Options,
     share: f64,
     most: usize,
-) -> Result<Option<Probe>, Unbalanced> {
+) -> Result<Option<Probe>, Failure> {
     let (running, ended_us, steps) = Default::default();
     let (accounting, first_of) = (options.accounting, history.first_versions());
     let mut watch = Unhindered { accounting, first_of, running, ended_us, steps };

@@ -35,7 +35,7 @@ pub mod demand;
 pub mod describe;
 mod draw;
 pub mod engine;
-pub mod failure;
+mod failure;
 pub mod fewest;
 #[cfg(test)]
 mod fixtures;
@@ -51,7 +51,6 @@ pub mod priorities;
 mod progress;
 pub mod records;
 pub mod redeploy;
-pub mod replayed;
 mod report;
 pub mod right_size;
 pub mod scenario;
@@ -68,12 +67,10 @@ pub mod what_if;
 
 pub use engine::baseline::{
     Autoscaled, Autoscaling, Efficiency, LimitsRule, ScaleRule, replay_autoscaled,
-    replay_autoscaled_scenario,
 };
 pub use engine::paused::Paused;
-pub use engine::stretches::{
-    Stretch, Stretches, Whole, replay, replay_in_stretches, replay_scenario,
-};
+pub use engine::stretches::{Stretch, Stretches, Whole, replay, replay_in_stretches};
+pub use failure::Failure;
 pub use options::{AfterEviction, Away, BackOff, NeverRan, Options};
 pub use progress::Progress;
 pub use report::{Allocation, BandReport, Point, Quantiles, Report, TaskCounts, Unbalanced};

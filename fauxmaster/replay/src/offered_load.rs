@@ -4,24 +4,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cell::{Cell, Host, MachineId, TaskState};
-use scheduler::Accounting;
 use serde::Serialize;
 use traces_model::history::{History, Outside, What};
 use warnings::Warning;
 
-use crate::demand::LogDemand;
 use crate::draw::Draw;
 use crate::report::ratio;
-use crate::{
-    NeverRan, Options, Report, Scenario, Start, Stretches, Unbalanced, Watch, replay_scenario,
-};
+use crate::{Failure, Options, Report, Scenario, Start, Stretches, Watch, replay_in_stretches};
 
 /// The accounts that demand is charged to. Under Borg's rule production's limits have their own.
 const ACCOUNTS: [&str; 5] =
     ["CPU", "memory", "GPU", "production's CPU limits", "production's memory limits"];
 
 /// How tight a cell is.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct OfferedLoad {
     /// Demand over capacity.
     #[serde(rename = "offered_load")]
@@ -29,9 +25,9 @@ pub struct OfferedLoad {
     /// The resource for which it is highest.
     #[serde(rename = "scarcest_resource")]
     pub resource: &'static str,
-    /// The highest demand over capacity at any time, of any resource. Reports of earlier releases have none.
-    #[serde(rename = "peak_offered_load", default, skip_serializing_if = "Option::is_none")]
-    pub peak: Option<f64>,
+    /// The highest demand over capacity at any time, of any resource.
+    #[serde(rename = "peak_offered_load")]
+    pub peak: f64,
     /// The largest share of a resource's demand that is above the capacity, and so waits under any scheduler.
     #[serde(skip)]
     pub excess: f64,
@@ -50,21 +46,10 @@ impl OfferedLoad {
             .map(|(&excess, all)| ratio(excess, all));
         let peak =
             overload.peaks.iter().map(|&(demand, capacity)| ratio(demand.into(), capacity.into()));
-        Self {
-            value,
-            resource,
-            peak: Some(peak.fold(0.0, f64::max)),
-            excess: shares.fold(0.0, f64::max),
-        }
+        Self { value, resource, peak: peak.fold(0.0, f64::max), excess: shares.fold(0.0, f64::max) }
     }
 
     /// Returns a warning if overload explains so much of the waiting that a report says little about placement.
-    #[must_use]
-    pub fn warning(&self, report: &Report) -> Option<String> {
-        self.overload(report).as_ref().map(Warning::to_string)
-    }
-
-    /// Returns the same warning as a value. This is unstable.
     #[must_use]
     pub fn overload(&self, report: &Report) -> Option<Warning> {
         let shares =
@@ -72,12 +57,9 @@ impl OfferedLoad {
         let waiting = shares.into_iter().flatten().fold(0.0, f64::max);
         // Our choice: a percent of the demand, or most of what waits if that is worth mentioning.
         let decides = self.excess >= 0.01 || self.excess >= 0.001 && self.excess >= waiting / 2.0;
-        let peak = self.peak.filter(|_| decides && waiting > 0.0)?;
-        Some(Warning::Overload { peak, excess: self.excess })
+        (decides && waiting > 0.0)
+            .then_some(Warning::Overload { peak: self.peak, excess: self.excess })
     }
-
-    /// How the [warning](Self::warning) about overload begins.
-    pub const OVERLOAD: &str = "the cell is overloaded, which matters more than placement";
 }
 
 /// Demand against capacity over time, for each account.
@@ -108,16 +90,11 @@ impl Overload {
 ///
 /// # Errors
 /// As [`crate::replay`].
-pub fn measure(work: &mut dyn Stretches, options: &Options) -> Result<OfferedLoad, Unbalanced> {
-    measure_watched(work, options, &mut ())
-}
-
-/// Does the same with an observer. This is unstable.
-pub fn measure_watched(
+pub fn measure(
     work: &mut dyn Stretches,
     options: &Options,
     watch: &mut dyn Watch,
-) -> Result<OfferedLoad, Unbalanced> {
+) -> Result<OfferedLoad, Failure> {
     Ok(unhindered(work, options, watch)?.offered_load.expect("such a replay measures it"))
 }
 
@@ -126,7 +103,7 @@ pub(crate) fn unhindered(
     work: &mut dyn Stretches,
     options: &Options,
     watch: &mut dyn Watch,
-) -> Result<Report, Unbalanced> {
+) -> Result<Report, Failure> {
     let options = Options {
         is_unlimited: true,
         pass_every_us: 0,
@@ -138,21 +115,7 @@ pub(crate) fn unhindered(
         ..Options::new(options.policy.clone(), options.accounting)
     };
     let scenario = Scenario { start: Start::Empty, ..Scenario::default() };
-    replay_scenario(work, &options, scenario, watch, None)
-}
-
-/// Returns the offered load of a job log as the HPC literature has it: all work, over the capacity
-/// from the first arrival to the last. The log's end says little, because it includes recorded waits.
-/// `None` if all jobs arrive at once.
-#[must_use]
-pub fn of_job_log(
-    history: &History,
-    accounting: Accounting,
-    never_ran: NeverRan,
-) -> Option<OfferedLoad> {
-    let mut demand = LogDemand::new(history);
-    demand.add(history, accounting, never_ran);
-    demand.offered_load(history)
+    replay_in_stretches(work, &options, &scenario, watch, None)
 }
 
 /// Multiplies the times between arrivals. A kill keeps its distance from its task's arrival, and the
@@ -237,15 +200,4 @@ pub fn resize_cell(history: &mut History, count: usize, seed: u64) {
     }
     history.decisions = Default::default();
     traces_model::history::daemons::follow_copied_nodes(history, &copies);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_released_constant_is_how_the_warning_about_overload_begins() {
-        let sentence = Warning::Overload { peak: 1.5, excess: 0.25 }.to_string();
-        assert!(sentence.starts_with(OfferedLoad::OVERLOAD), "{sentence}");
-    }
 }

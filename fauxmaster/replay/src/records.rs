@@ -231,7 +231,7 @@ pub struct JobRecord {
     pub bounded_slowdown: Option<f64>,
     /// Most tasks on one machine over most tasks running at once, if that is at least two.
     pub spread: Option<f64>,
-    /// The job's id in the history. This is unstable.
+    /// The job's id in the history.
     #[serde(skip)]
     pub job_key: u64,
 }
@@ -277,15 +277,17 @@ pub struct TaskRecord {
     pub evictions: u32,
     /// Seconds of work that evictions threw away.
     pub lost_work: f64,
-    /// The job's id in the history. This is unstable.
+    /// The job's id in the history.
     #[serde(skip)]
     pub job_key: u64,
 }
 
-/// One run of a task on one machine. This is unstable; the columns of the table are not.
+/// One run of a task on one machine.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct AttemptRecord {
+    /// The name of the job.
     pub job_id: String,
+    /// The index of the task in its job.
     pub task_index: u32,
     /// `None` if a recorded schedule does not name it.
     pub machine: Option<String>,
@@ -293,6 +295,7 @@ pub struct AttemptRecord {
     pub queued: f64,
     /// When the task got the machine.
     pub placed: f64,
+    /// When the task began to run.
     pub start: f64,
     /// `None` if the attempt outlasts the replay.
     pub end: Option<f64>,
@@ -302,12 +305,17 @@ pub struct AttemptRecord {
     pub work_done: f64,
     /// The running time that the attempt's end threw away, and the pauses that its end and its resizes added.
     pub lost_work: f64,
+    /// The requested cores.
     pub requested_cpu: f64,
+    /// The requested bytes of memory.
     pub requested_memory: u64,
+    /// The requested GPUs.
     pub requested_gpus: f64,
+    /// The job's priority band.
     pub band: Band,
     /// The task that got the room, if the attempt was preempted for one.
     pub preemptor_job_id: Option<String>,
+    /// The index of that task in its job.
     pub preemptor_task_index: Option<u32>,
 }
 
@@ -333,12 +341,15 @@ impl AttemptRecord {
     ];
 }
 
-/// One rental of a machine. This is unstable; the columns of the table are not.
+/// One rental of a machine.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct RentalRecord {
+    /// The name of the machine.
     pub machine: String,
+    /// Its type in the catalogue.
     #[serde(rename = "type")]
     pub machine_type: String,
+    /// When it was ordered.
     pub requested: f64,
     /// `None` if the machine was returned, or the replay ended, during the boot.
     pub ready: Option<f64>,
@@ -348,6 +359,7 @@ pub struct RentalRecord {
     pub cause: &'static str,
     /// The price per hour.
     pub price: Option<f64>,
+    /// Whether it is a spot machine.
     pub spot: bool,
 }
 

@@ -6,15 +6,17 @@ use std::fmt;
 use cell::{Band, Machine};
 use optimizer_search::objective::WORTH_OF_A_MACHINE;
 use scheduler::Snapshot;
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Serialize, Serializer};
 use traces_model::history::History;
 use traces_model::sample::{
     ByBand, EventCounts, MachinesUp, NotUp, OverCapacity, Pair, ProjectUnits, Sample, Spread,
 };
 use traces_model::scale::Share;
+use warnings::Warning;
 
 use crate::Autoscaled;
-use crate::metrics::collectors::{Collectors, tasks};
+use crate::metrics::collectors::Collectors;
 use crate::metrics::{HOUR_US, Metrics, Packing, Source};
 use crate::offered_load::OfferedLoad;
 use crate::pool::Pool;
@@ -70,7 +72,7 @@ impl From<StoredPoint> for Point {
 }
 
 /// The result of a replay. Counts, times and integrals leave out the warm-up.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Report {
     /// The trace as given.
     pub trace: String,
@@ -95,7 +97,8 @@ pub struct Report {
     #[serde(flatten)]
     pub offered_load: Option<OfferedLoad>,
     /// Reasons to read the metrics with care.
-    pub warnings: Vec<String>,
+    #[serde(flatten, serialize_with = "sentences_and_codes")]
+    pub warnings: Vec<Warning>,
     /// The seed.
     pub seed: u64,
     /// Beginning on the trace's clock in seconds.
@@ -109,11 +112,7 @@ pub struct Report {
     /// Effect of evictions on work: `continue` or `restart`.
     pub after_eviction: &'static str,
     /// Mean of the running tasks' requests over the capacity of the machines in the cell.
-    #[serde(skip, default = "no_pair")]
-    pub allocation: Pair,
-    /// The same with GPUs.
-    #[serde(rename = "allocation")]
-    pub allocation_by_resource: Allocation,
+    pub allocation: Allocation,
     /// If there is always room: mean charges over capacity for CPU, memory, GPUs, and production's
     /// limits of CPU and memory.
     #[serde(skip)]
@@ -130,16 +129,6 @@ pub struct Report {
     pub placed_by_policy: f64,
     /// The figures of each band that has tasks.
     pub bands: Vec<BandReport>,
-    /// Number of five-minute windows, over all machines, in which the tasks on a machine used more
-    /// memory than it has. Only if reservations follow usage.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub memory_shortages: Option<u64>,
-    /// The same for CPU.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cpu_shortages: Option<u64>,
-    /// Number of migrations, if the scenario or the policy's timer makes any.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub migrations: Option<u64>,
     /// Figures beside those of the same work as submitted. Only under the autoscaler.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autoscaling: Option<Autoscaled>,
@@ -149,22 +138,27 @@ pub struct Report {
     pub samples: Vec<Point>,
 }
 
-const fn no_pair() -> Pair {
-    Pair { cpu: 0.0, memory: 0.0 }
+/// Writes the keys `warnings`, for people, and `warning_codes`, for programs.
+fn sentences_and_codes<S: Serializer>(all: &[Warning], serializer: S) -> Result<S::Ok, S::Error> {
+    let mut keys = serializer.serialize_map(Some(2))?;
+    keys.serialize_entry("warnings", &warnings::texts(all))?;
+    keys.serialize_entry("warning_codes", all)?;
+    keys.end()
 }
 
 /// Mean limits of running tasks over capacity.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Allocation {
-    /// CPU and memory.
-    #[serde(flatten)]
-    pub pair: Pair,
+    /// CPU.
+    pub cpu: f64,
+    /// Memory.
+    pub memory: f64,
     /// GPUs, if the cell has any.
     pub gpu: Option<f64>,
 }
 
-/// The figures of one band.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// The figures of one band that are not among the [metrics](Report::metrics).
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct BandReport {
     /// The band.
     pub band: Band,
@@ -180,16 +174,12 @@ pub struct BandReport {
     pub worth_hours_pending: f64,
     /// Running time of all tasks in weeks.
     pub task_weeks: f64,
-    /// Evictions for tasks of higher priority.
-    pub preempted: u64,
     /// Number of preemptions whose task got another place in the same pass.
     pub moved: u64,
     /// Evictions because a machine left the cell.
     pub machine_removed: u64,
     /// Evictions because reservations on the machine rose above its capacity.
     pub out_of_room: u64,
-    /// All evictions over the running time in weeks.
-    pub evictions_per_task_week: f64,
     /// Acts that finished.
     pub finished: u64,
     /// Acts that failed.
@@ -202,10 +192,6 @@ pub struct BandReport {
     pub killed_running: u64,
     /// Tasks that were killed while they waited.
     pub killed_waiting: u64,
-    /// CPU time that evictions made worthless, in hours of the largest machine.
-    pub work_lost_cpu_hours: f64,
-    /// CPU time of finished acts over that of all acts that ended and of lost work; `None` without either.
-    pub goodput: Option<f64>,
     /// Bounded slowdown of the tasks that arrived and that finish in the trace; censored if they have not ended.
     pub slowdown: Quantiles,
     /// Share of the running CPU requests, over time, that the policy itself placed.
@@ -215,7 +201,7 @@ pub struct BandReport {
 }
 
 /// Quantiles of durations or ratios. `None` if too many were not over to tell.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Quantiles {
     /// Number of values.
     pub count: u64,
@@ -229,7 +215,7 @@ pub struct Quantiles {
 
 /// Number of tasks in each situation at the end. Every submission has ended, or its task runs, waits
 /// or is held.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TaskCounts {
     /// Submissions, with the tasks that were there at the beginning.
     pub begun: u64,
@@ -386,16 +372,14 @@ fn nodes(history: &History) -> &[Machine] {
 }
 
 /// Returns the collectors' view by band.
-pub(crate) fn bands(source: &Source<'_>, history: &History) -> Vec<BandReport> {
-    let largest = nodes(history).iter().map(|machine| machine.capacity.cpu.0).max();
-    source.busy_bands().map(|band| of_band(band, source.all, largest.unwrap_or(1))).collect()
+pub(crate) fn bands(source: &Source<'_>) -> Vec<BandReport> {
+    source.busy_bands().map(|band| of_band(band, source.all)).collect()
 }
 
-fn of_band(band: Band, all: &Collectors, largest_milli_cpu: u64) -> BandReport {
+fn of_band(band: Band, all: &Collectors) -> BandReport {
     let (counts, waits, evictions) =
         (all.tasks.counts[band], &all.tasks.waits[band], all.evictions.0[band]);
     let (ran, waited) = (all.allocation.ran[band], all.waiting.waited[band]);
-    let (weeks, (finished, spent)) = (wide(ran.count_us) / WEEK_US, tasks::goodput(all, band));
     BandReport {
         band,
         submitted: counts.submitted,
@@ -404,24 +388,15 @@ fn of_band(band: Band, all: &Collectors, largest_milli_cpu: u64) -> BandReport {
         task_hours_pending: wide(waited.count_us) / HOUR_US,
         worth_hours_pending: wide(waited.worth_us) / float(WORTH_OF_A_MACHINE) / HOUR_US,
         moved: evictions.moved,
-        task_weeks: weeks,
-        preempted: evictions.preempted,
+        task_weeks: wide(ran.count_us) / WEEK_US,
         machine_removed: evictions.machine_left,
         out_of_room: evictions.out_of_room,
-        evictions_per_task_week: match ran.count_us {
-            0 => 0.0,
-            _ => float(evictions.evicted()) / weeks,
-        },
         finished: counts.finished,
         failed: counts.failed,
         restarted: counts.restarted,
         lost: counts.lost,
         killed_running: counts.killed_running,
         killed_waiting: counts.killed_waiting,
-        work_lost_cpu_hours: wide(evictions.wasted_milli_cpu_us)
-            / float(largest_milli_cpu)
-            / HOUR_US,
-        goodput: (spent > 0).then(|| ratio(finished, spent)),
         slowdown: Quantiles::of(&all.tasks.slowdowns[band], 1e3),
         placed_by_policy: ratio(all.allocation.placed_milli_cpu_us[band], ran.milli_cpu_us),
         wait_curve: waits.curve().into_iter().map(|(us, share)| (float(us) / 1e6, share)).collect(),

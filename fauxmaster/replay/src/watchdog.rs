@@ -145,9 +145,8 @@ impl Watchdog {
 mod tests {
     use traces_model::history::{Act, ActEnd, Outside, What};
 
-    use crate::engine::stretches::try_replay;
     use crate::fixtures::{Fixture, SECOND_US};
-    use crate::{AfterEviction, Whole, replay_scenario};
+    use crate::{AfterEviction, Whole, replay_in_stretches};
 
     /// A batch job, and a service that needs the same core, fails after some seconds, and is back after as many.
     fn crash_loop(seconds: u64) -> Fixture {
@@ -171,7 +170,7 @@ mod tests {
 
     fn error_of(fixture: &Fixture) -> Option<String> {
         let mut whole = Whole { history: &fixture.history, pause_every_us: None };
-        try_replay(&mut whole, &fixture.options, &fixture.scenario, &mut (), None)
+        replay_in_stretches(&mut whole, &fixture.options, &fixture.scenario, &mut (), None)
             .err()
             .map(|error| error.to_string())
     }
@@ -189,12 +188,6 @@ mod tests {
                 && error.contains("`preempted`"),
             "{error}"
         );
-
-        let mut whole = Whole { history: &fixture.history, pause_every_us: None };
-        let report =
-            replay_scenario(&mut whole, &fixture.options, fixture.scenario.clone(), &mut (), None)
-                .unwrap();
-        assert_eq!(report.warnings[0], error);
     }
 
     #[test]

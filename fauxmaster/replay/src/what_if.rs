@@ -52,12 +52,9 @@ impl Factor {
 
 /// Changes the work that arrives to `factor` times as much. Whole jobs are drawn; copies arrive at
 /// other times than their originals.
-pub fn change_load(history: &mut History, factor: Factor, seed: u64) {
-    copy_for_load(history, factor, seed);
-}
-
-/// Does the same, also to a piece of a history. Returns the tasks that it has added. This is unstable.
-pub fn copy_for_load(history: &mut History, factor: Factor, seed: u64) -> Vec<Copied> {
+///
+/// The history may be a piece of a longer one. Returns the tasks that were added.
+pub fn change_load(history: &mut History, factor: Factor, seed: u64) -> Vec<Copied> {
     let draw = Draw::new(seed, 1);
     let (begin_us, window_us) = (history.begin_us, history.end_us - history.begin_us + 1);
     let anywhen = |salt, _| begin_us + draw.below(salt, window_us);
@@ -72,12 +69,9 @@ const BLOCK_COUNT: u64 = 16;
 ///
 /// A copy arrives within the time block of its original. At any other time it would bias the load: a
 /// job that the end of the trace cut off is endless, and an earlier copy would run for much longer.
-pub fn draw_jobs(history: &mut History, seed: u64) {
-    copy_for_resample(history, seed);
-}
-
-/// Does the same, also to a piece of a history. Returns the tasks that it has added. This is unstable.
-pub fn copy_for_resample(history: &mut History, seed: u64) -> Vec<Copied> {
+///
+/// The history may be a piece of a longer one. Returns the tasks that were added.
+pub fn draw_jobs(history: &mut History, seed: u64) -> Vec<Copied> {
     let draw = Draw::new(seed, 4);
     let begin_us = history.begin_us;
     let block_us =

@@ -101,7 +101,7 @@ impl CompactRules {
         self.spread || self.operations().changes_cell()
     }
 
-    /// Refuses the rules that a trace or a policy cannot honour. This is unstable.
+    /// Refuses the rules that a trace or a policy cannot honour.
     pub fn check_for(self, trace: &Trace, options: &CompactOptions) -> anyhow::Result<()> {
         anyhow::ensure!(
             !self.changes_cell() || trace.cell.kube.is_none(),

@@ -13,14 +13,11 @@ use cell::{Cell, Host, Job, JobId, MachineId, Task, TaskId, TaskState};
 use optimizer_search::budget::Budget;
 use replay::{Options, SampledCell, Watch};
 use scheduler::{Policy, Snapshot};
-use serde::{Deserialize, Serialize};
 
 use super::aftermath::{Aftermath, Testbed};
 use super::eviction::Consent;
-use super::real;
 use super::safe_drain::SafeDrain;
 use super::scale_down::{SEARCH_STEPS, scale_down_within};
-use crate::policy_files;
 use crate::work::Work;
 
 /// The default `backoffLimit` of a Job.
@@ -30,41 +27,36 @@ const JOB_RETRY_COUNT: u32 = 6;
 const REPLACING_KINDS: [&str; 4] = ["ReplicaSet", "ReplicationController", "StatefulSet", "Job"];
 
 /// The numbers of nodes at the end of a replay.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FinalDrain {
-    /// The name of the replay's row.
-    pub policy: String,
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FinalDrain {
     /// The nodes of the cluster.
-    pub nodes: usize,
+    pub(crate) nodes: usize,
     /// Those that run a pod other than a daemon.
-    pub nodes_in_use: usize,
+    pub(crate) nodes_in_use: usize,
     /// Those that a safe drain leaves.
-    pub nodes_after_drain: usize,
+    pub(crate) nodes_after_drain: usize,
 }
 
 /// Observes a replay, and keeps its last state.
 #[derive(Debug)]
-pub struct LastState {
+pub(crate) struct LastState {
     look_us: Option<u64>,
     cluster: Option<Cell>,
 }
 
 impl LastState {
-    /// Returns an observer, unless a drain says nothing about the replay or cannot be tried under its policy.
-    #[must_use]
-    pub fn of(work: &Work, options: &Options) -> Option<Self> {
-        let name = options.policy.name();
+    /// Returns an observer, unless a drain says nothing about the replay.
+    pub(crate) fn of(work: &Work, options: &Options) -> Option<Self> {
         let applies = work.recording.cell.kube_recording().is_some()
             && work.scenario.start == replay::Start::Recorded
             && !work.rents(options)
-            && !real::is_named(name)
-            && !policy_files::is_named(name);
+            && !work.scenario.is_recorded
+            && work.scenario.probe.is_none();
         applies.then(|| Self { look_us: work.recording.end_us.checked_sub(1), cluster: None })
     }
 
     /// Drains the last state, with `scheduler` as the cluster's scheduler.
-    #[must_use]
-    pub fn drain(self, row_name: &str, scheduler: &Policy, seed: u64) -> Option<FinalDrain> {
+    pub(crate) fn drain(self, scheduler: &Policy, seed: u64) -> Option<FinalDrain> {
         let cell = self.cluster?;
         let testbed = Testbed::new(&cell, scheduler, &[], seed);
         let mut aftermath = Aftermath::new(&testbed);
@@ -77,7 +69,6 @@ impl LastState {
         let plan = scale_down_within(&cell, &planner, &Consent::default(), budget, &mut aftermath);
         let safe = SafeDrain::of(aftermath, &plan.removable);
         Some(FinalDrain {
-            policy: row_name.to_owned(),
             nodes: cell.machines.len(),
             nodes_in_use,
             nodes_after_drain: cell.machines.len() - safe.nodes().len(),

@@ -19,7 +19,7 @@ pub(crate) mod connection;
 pub mod decisions;
 pub(crate) mod drain_commands;
 pub mod eviction;
-pub mod final_drain;
+pub(crate) mod final_drain;
 pub mod headroom;
 pub mod move_limits;
 pub mod real;
@@ -51,7 +51,7 @@ pub fn pod_name(cell: &Cell, task: TaskId) -> Option<String> {
     Some(format!("{}/{}", kube.pod_of(task).namespace, live.name))
 }
 
-/// Returns the name of a task's pod, or else of the task. This is unstable.
+/// Returns the name of a task's pod, or else of the task.
 #[must_use]
 pub fn shown_name(cell: &Cell, task: TaskId) -> String {
     pod_name(cell, task).unwrap_or_else(|| cell.task_name(task))

@@ -2,10 +2,10 @@
 
 use cell::JobKind;
 use cell::live::view::Fits;
+use terminal::{grouped, percent, table};
 
 use super::{FitsReport, ForkReport, SideReport, StatusReport};
 use crate::report::ByResource;
-use crate::table::{grouped, percent, table};
 
 /// Maximum number of lines of a list that are shown; the JSON has them all.
 const LINES_SHOWN: usize = 30;

@@ -22,22 +22,23 @@ use anyhow::{Context, ensure};
 use cell::{Cell, JobKind};
 use clap::{ArgMatches, Args, FromArgMatches};
 use rand::RngExt;
+use replay::both::Both;
 use replay::offered_load::machine_count;
-use replay::replayed::Replayed;
-use replay::{Options, Watch};
+use replay::{Options, Report, Watch};
 use scheduler::Policy;
 use traces::Trace;
+use traces::stream::Sizes;
 use xxhash_rust::xxh3::Xxh3;
 
 pub use self::names::{Form, Quantity, main_metrics, quantity};
 use self::values::Extent;
 pub use self::values::{Curve, Measured, Number};
 use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
+use crate::kube::final_drain::LastState;
 use crate::kube::real::{self, RealScheduler};
 use crate::metered::Coverage;
-use crate::ordered::Ordered;
 use crate::run::{Run, RunConfig};
-use crate::transform::{Transform, TransformArgs, compact_with};
+use crate::transform::{Transform, TransformArgs, compact_transformed};
 use crate::work::{Work, is_enough};
 use crate::workload::{self, Purpose};
 use crate::{Compaction, Start, kube, notes, pack, slots};
@@ -60,10 +61,8 @@ impl Command {
         let parser = clap::Command::new("fauxmaster").no_binary_name(true).disable_help_flag(true);
         match self {
             Self::Replay => RunConfig::augment_args(parser),
-            Self::Pack => Ordered::<PackShape>::augment_args(parser),
-            Self::Compact => {
-                TransformArgs::augment_args(Ordered::<CompactShape>::augment_args(parser))
-            }
+            Self::Pack => PackShape::augment_args(parser),
+            Self::Compact => TransformArgs::augment_args(CompactShape::augment_args(parser)),
         }
     }
 }
@@ -79,8 +78,8 @@ pub struct Setup {
 #[derive(Clone, Debug)]
 enum Shape {
     Replay(Box<Run>),
-    Pack(Ordered<PackShape>),
-    Compact(Ordered<CompactShape>, TransformArgs),
+    Pack(PackShape),
+    Compact(CompactShape, TransformArgs),
 }
 
 /// A run, or its check, that is given a custom policy if it names one, and an observer.
@@ -114,7 +113,7 @@ impl Input {
         }
     }
 
-    /// Returns a hash of the usage that only metrics see, which is empty without such usage. This is unstable.
+    /// Returns a hash of the usage that only metrics see, which is empty without such usage.
     #[must_use]
     pub fn usage_sha256(&self) -> &str {
         match &self.0 {
@@ -123,7 +122,7 @@ impl Input {
         }
     }
 
-    /// Checks that the memory holds so many runs at a time. This is unstable.
+    /// Checks that the memory holds so many runs at a time.
     pub fn check_memory(&self, run_count: usize) -> anyhow::Result<()> {
         match &self.0 {
             Read::History(work) => Ok(work.check_memory(run_count)?),
@@ -160,9 +159,9 @@ impl Setup {
             Command::Replay => {
                 Shape::Replay(Box::new(RunConfig::from_arg_matches(matches)?.resolve()?))
             }
-            Command::Pack => Shape::Pack(Ordered::from_arg_matches(matches)?),
+            Command::Pack => Shape::Pack(PackShape::from_arg_matches(matches)?),
             Command::Compact => Shape::Compact(
-                Ordered::from_arg_matches(matches)?,
+                CompactShape::from_arg_matches(matches)?,
                 TransformArgs::from_arg_matches(matches)?,
             ),
         };
@@ -177,14 +176,14 @@ impl Setup {
         }
     }
 
-    /// Returns a text that is the same for setups that read the same carbon and spot tables in the same way. This is unstable.
+    /// Returns a text that is the same for setups that read the same carbon and spot tables in the same way.
     #[must_use]
     pub fn series_key(&self) -> String {
         let tables = self.replay().map(|run| [&run.carbon, &run.spot_series]);
         format!("{} {tables:?}", self.input_key())
     }
 
-    /// Says how the carbon and spot tables are read. This is unstable.
+    /// Says how the carbon and spot tables are read.
     #[must_use]
     pub fn series_notes(&self, input: &Input) -> Vec<String> {
         match (self.replay(), &input.0) {
@@ -256,23 +255,14 @@ impl Setup {
         }
     }
 
-    /// Reads the trace.
+    /// Reads the trace. A long one may stay [on disk](Run::read_streamed).
     ///
     /// # Errors
     /// If it cannot be read.
     pub fn read(&self) -> anyhow::Result<Input> {
-        self.read_with(Run::read)
-    }
-
-    /// Does the same, but may leave a long trace [on disk](Run::read_streamed). This is unstable.
-    pub fn read_streamed(&self) -> anyhow::Result<Input> {
-        self.read_with(|run| run.read_streamed(traces::stream::Sizes::USUAL))
-    }
-
-    fn read_with(&self, read: impl Fn(&Run) -> anyhow::Result<Work>) -> anyhow::Result<Input> {
         Ok(Input(match &self.shape {
             Shape::Replay(run) => {
-                let mut work = read(run)?;
+                let mut work = run.read_streamed(Sizes::USUAL)?;
                 work.measures_load = false;
                 Read::History(Box::new(work))
             }
@@ -300,7 +290,7 @@ impl Setup {
                 run.check_for(work, &[options])
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
-                let options = shape.options_with(custom)?;
+                let options = shape.options(custom)?;
                 real::check_cell(self.policy(), &trace.cell)?;
                 slots(trace, &options).context("--machines, --clone and --start")?;
                 if shape.start == StartName::Empty {
@@ -313,7 +303,7 @@ impl Setup {
                 self.check_resample(&trace.cell)
             }
             (Shape::Compact(shape, changes), Read::Moment(trace)) => {
-                let options = shape.options_with(custom)?;
+                let options = shape.options(custom)?;
                 changes.check(&options)?;
                 changes.rules.check_for(trace, &options)?;
                 something_runs(trace, "").context("--trace")?;
@@ -391,7 +381,7 @@ impl Setup {
             let mut kept = None;
             let measured = afresh(&mut |custom, watch| {
                 let (options, began) = (run.options(custom)?, cpu_seconds());
-                let report = kept.insert(work.try_replay(&options, watch, false, None)?);
+                let report = kept.insert(work.replay(&options, watch, false, None)?);
                 let decision_s = Some((cpu_seconds() - began) / report.tasks.begun.max(1) as f64);
                 ensure!(!watch.is_over(), "stopped");
                 Ok(Measured { decision_s, ..measure_replay(report, work, &options, watch) })
@@ -417,7 +407,7 @@ impl Setup {
     fn drawn(&self, work: &Work, seed: u64) -> anyhow::Result<Work> {
         let mut work = work.clone();
         if self.resamples {
-            work.try_draw_jobs(seed)?;
+            work.draw_jobs(seed)?;
         }
         Ok(work)
     }
@@ -458,12 +448,25 @@ impl Setup {
         match (&self.shape, &input.0) {
             (Shape::Replay(run), Read::History(work)) => {
                 let (run, mut work) = (run.with_seed(seed), self.drawn(work, seed)?);
+                // A custom policy serves one replay, so it cannot be asked again for a drain.
+                let may_drain = custom.is_none();
                 let options = run.prepare(&mut work, run.options(custom)?)?;
-                let report = work.try_replay(&options, watch, false, None)?;
-                Ok(measure_replay(&report, &work, &options, watch))
+                let mut last_state = LastState::of(&work, &options).filter(|_| may_drain);
+                let report = match &mut last_state {
+                    Some(state) => {
+                        work.replay(&options, &mut Both::new(state, watch), false, None)?
+                    }
+                    None => work.replay(&options, watch, false, None)?,
+                };
+                let mut measured = measure_replay(&report, &work, &options, watch);
+                if let Some(drain) = last_state.and_then(|state| state.drain(&options.policy, seed))
+                {
+                    measured.add_drain(&drain);
+                }
+                Ok(measured)
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
-                let options = crate::PackOptions { seed, ..shape.options_with(custom)? };
+                let options = crate::PackOptions { seed, ..shape.options(custom)? };
                 let drawn = drawn(trace);
                 let mut measured =
                     values::of_packing(&pack(drawn.as_ref().unwrap_or(trace), &options)?);
@@ -471,13 +474,13 @@ impl Setup {
                 Ok(measured)
             }
             (Shape::Compact(shape, transform), Read::Moment(trace)) => {
-                let options = crate::CompactOptions { seed, ..shape.options_with(custom)? };
+                let options = crate::CompactOptions { seed, ..shape.options(custom)? };
                 let drawn = drawn(trace);
                 let trace = drawn.as_ref().unwrap_or(trace);
                 let mut transform = *transform;
                 transform.rules.censors = transform.rules.pending_share.is_some()
                     && transform.transform == Transform::None;
-                let compacted = compact_with(trace, &options, transform, &|_| ())
+                let compacted = compact_transformed(trace, &options, transform, &|_| ())
                     .map_err(|it| transform.rules.explain(it))?;
                 let mut measured = values::of_compaction(&compacted, trace.cell.machines.len());
                 measured.warn(compacted.costs.warning(&trace.cell));
@@ -496,7 +499,7 @@ fn options_for_demand(run: &Run, of_policy: &Options) -> anyhow::Result<Options>
 
 /// Returns the numbers of a report, which the observer gets too.
 fn measure_replay(
-    report: &Replayed,
+    report: &Report,
     work: &Work,
     options: &Options,
     watch: &mut dyn Watch,

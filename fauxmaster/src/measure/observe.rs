@@ -40,7 +40,7 @@ pub struct Stage<'a> {
 }
 
 impl Setup {
-    /// Returns the number of trials of a compaction, and 1 for other commands. This is unstable.
+    /// Returns the number of trials of a compaction, and 1 for other commands.
     #[must_use]
     pub fn trial_count(&self) -> u64 {
         match &self.shape {
@@ -49,7 +49,7 @@ impl Setup {
         }
     }
 
-    /// Repeats a run for an observer. `custom` and `watch` are as in [`Setup::run`]. This is unstable.
+    /// Repeats a run for an observer. `custom` and `watch` are as in [`Setup::run`].
     pub fn observe(
         &self,
         input: &Input,
@@ -82,11 +82,11 @@ impl Setup {
                     observer.machines_are_rented();
                 }
                 let watch = &mut Both::new(observer, watch);
-                let report = work.try_replay(&options, watch, false, None)?;
+                let report = work.replay(&options, watch, false, None)?;
                 measure_replay(&report, &work, &options, watch)
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
-                let options = PackOptions { seed, ..shape.options_with(custom)? };
+                let options = PackOptions { seed, ..shape.options(custom)? };
                 let drawn = self.resamples.then(|| resample(trace, seed));
                 let packing = pack(drawn.as_ref().unwrap_or(trace), &options)?;
                 observer.policy_is(&explaining(&options.policy));
@@ -98,13 +98,10 @@ impl Setup {
                     changes.transform == Transform::None,
                     "a compaction with --transform has no single packing to show"
                 );
-                let options = CompactOptions { seed, ..shape.options_with(custom)? };
+                let options = CompactOptions { seed, ..shape.options(custom)? };
                 let drawn = self.resamples.then(|| resample(trace, seed));
-                let compaction = Compaction::with_rules(
-                    drawn.as_ref().unwrap_or(trace),
-                    &options,
-                    changes.rules,
-                )?;
+                let compaction =
+                    Compaction::new(drawn.as_ref().unwrap_or(trace), &options, changes.rules)?;
 
                 let count = machine_count()?;
                 let clones =

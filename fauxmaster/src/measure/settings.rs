@@ -15,7 +15,6 @@ use serde_json::Value;
 use super::{Input, Read, Setup, Shape};
 use crate::args::{PolicyArgs, QueueName, StartName};
 use crate::kube::real;
-use crate::ordered::LARGEST_FIRST;
 use crate::run::Run;
 
 /// Settings by the name of the option that sets them. An option that is off or unset is missing. `None` means that the
@@ -57,12 +56,12 @@ pub fn settings_of(
             (of_replay(run, &options, has_gangs), options.policy)
         }
         Shape::Pack(shape) => {
-            let policy = shape.options_with(custom)?.policy;
-            (of_packing(&shape.policy, shape.is_largest_first(), &policy), policy)
+            let policy = shape.options(custom)?.policy;
+            (of_packing(&shape.policy, &policy), policy)
         }
         Shape::Compact(shape, _) => {
-            let policy = shape.options_with(custom)?.policy;
-            (of_packing(&shape.policy, shape.is_largest_first(), &policy), policy)
+            let policy = shape.options(custom)?.policy;
+            (of_packing(&shape.policy, &policy), policy)
         }
     };
     settings.extend(of_policy(&policy, input));
@@ -106,11 +105,10 @@ fn of_replay(run: &Run, options: &replay::Options, has_gangs: bool) -> Settings 
 }
 
 /// No default of a packing depends on another option, so only the queue can differ without a cause in the options.
-fn of_packing(args: &PolicyArgs, is_largest_first: bool, policy: &Policy) -> Settings {
+fn of_packing(args: &PolicyArgs, policy: &Policy) -> Settings {
     let order = match args.queue {
-        _ if is_largest_first => Some(LARGEST_FIRST.to_owned()),
         QueueName::Policy => Some(name_of(policy.queue).to_owned()),
-        named @ (QueueName::RoundRobin | QueueName::Fifo) => {
+        named @ (QueueName::RoundRobin | QueueName::Fifo | QueueName::LargestFirst) => {
             named.to_possible_value().map(|value| value.get_name().to_owned())
         }
     };

@@ -1,12 +1,12 @@
 //! The numbers and curves of a report, by their [names](super::quantity).
 
 use cell::JobKind;
-use replay::BandReport;
-use replay::replayed::Replayed;
+use replay::{BandReport, Report};
 use serde::{Deserialize, Serialize};
 use warnings::Warning;
 
 use crate::Packing;
+use crate::kube::final_drain::FinalDrain;
 use crate::metered::Coverage;
 use crate::transform::Transformed;
 
@@ -22,15 +22,15 @@ pub struct Measured {
     pub curves: Vec<Curve>,
     /// Reasons to read them with care.
     pub warnings: Vec<String>,
-    /// The same warnings as values. This is unstable.
+    /// The same warnings as values.
     pub warning_codes: Vec<Warning>,
     /// The record of a real kube-scheduler, for [`Setup::follow`](super::Setup::follow).
     pub decisions: Option<String>,
     /// After a search by shares of the demand: the CPU time of the run on the fewest machines, for each placement.
     pub decision_s: Option<f64>,
-    /// The time and the work of a replay in which idle machines cost money or energy. This is unstable.
+    /// The time and the work of a replay in which idle machines cost money or energy.
     pub coverage: Option<Coverage>,
-    /// What the metrics of a replay cover. This is unstable.
+    /// What the metrics of a replay cover.
     pub extent: Option<Extent>,
 }
 
@@ -52,7 +52,7 @@ pub struct Extent {
 }
 
 impl Measured {
-    /// Adds the warnings that the result does not have yet. This is unstable.
+    /// Adds the warnings that the result does not have yet.
     pub fn warn(&mut self, warnings: impl IntoIterator<Item = Warning>) {
         for warning in warnings {
             if !self.warning_codes.contains(&warning) {
@@ -85,9 +85,16 @@ pub struct Curve {
 }
 
 impl Measured {
-    /// Adds a number. This is unstable.
+    /// Adds a number.
     pub fn add(&mut self, name: impl Into<String>, value: f64) {
         self.numbers.push(Number { name: name.into(), value, is_lower_bound: false });
+    }
+
+    /// Adds the numbers of nodes at the end of the replay of a Kubernetes recording.
+    pub(super) fn add_drain(&mut self, drain: &FinalDrain) {
+        self.count("final_nodes", drain.nodes);
+        self.count("final_nodes_in_use", drain.nodes_in_use);
+        self.count("nodes_after_drain", drain.nodes_after_drain);
     }
 
     fn count(&mut self, name: impl Into<String>, count: usize) {
@@ -125,7 +132,7 @@ const fn side(is_prod: bool) -> &'static str {
     if is_prod { "prod" } else { "non-prod" }
 }
 
-pub(super) fn of_replay(report: &Replayed) -> Measured {
+pub(super) fn of_replay(report: &Report) -> Measured {
     let mut all = Measured::default();
     all.warn(report.warnings.iter().cloned());
     for row in report.metrics.rows().into_iter().filter(|row| row.by != "user") {
@@ -151,14 +158,16 @@ pub(super) fn of_replay(report: &Replayed) -> Measured {
     for is_prod in [true, false] {
         let bands = || report.bands.iter().filter(|it| it.band.is_prod() == is_prod);
         let weeks: f64 = bands().map(|it| it.task_weeks).sum();
-        let mut add = |cause: &str, count: fn(&BandReport) -> u64| {
-            let rate = bands().map(count).sum::<u64>() as f64 / weeks;
+        let mut add = |cause: &str, count: &dyn Fn(&BandReport) -> f64| {
+            let rate = bands().map(count).sum::<f64>() / weeks;
             all.add(format!("eviction_rate.{cause}.{}", side(is_prod)), rate);
         };
         if weeks > 0.0 {
-            add("preemption", |it| it.preempted);
-            add("machine-removed", |it| it.machine_removed);
-            add("out-of-resources", |it| it.out_of_room);
+            add("preemption", &|band| {
+                report.metrics.of_band("preemptions", band.band).unwrap_or(0.0)
+            });
+            add("machine-removed", &|band| band.machine_removed as f64);
+            add("out-of-resources", &|band| band.out_of_room as f64);
         }
     }
     for band in &report.bands {

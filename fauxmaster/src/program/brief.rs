@@ -8,7 +8,7 @@ use crate::autoscaling::tenths;
 use crate::detail::{Printed, shortened};
 use crate::focus::{ASKED_FOR, Focus, Measure};
 use crate::metrics::{accounting, amount, distinct};
-use crate::units::Units;
+use crate::units::ColumnFormat;
 
 /// The range of the number of metrics. Warnings displace metrics down to the minimum.
 const METRIC_COUNT_MIN: usize = 6;
@@ -115,7 +115,7 @@ impl Summary<'_> {
             Focus::Jobs => &[["completion_time_s", "mean"], ["cpu_allocation", "value"]],
             Focus::Gpus => &[["wait_s", "p99"], ["stranded_gpu", "value"]],
         };
-        let by_importance = find(self.focus.decisive()[0])
+        let by_importance = find(self.focus.decisive())
             .into_iter()
             .chain(with_keys(ASKED_FOR))
             .chain(self.focus.main().into_iter().filter_map(find))
@@ -131,7 +131,7 @@ impl Summary<'_> {
         chosen.sort_unstable();
         let rows: Vec<&Row<'_>> = chosen.into_iter().map(|index| &all[index]).collect();
 
-        let format = Units::PerColumn.column_of(rows.iter().copied());
+        let format = ColumnFormat::of_rows(rows.iter().copied());
         let line = |row: &Row<'_>| Line {
             label: row.label(),
             value: format.shown(row),

@@ -7,11 +7,11 @@ use anyhow::ensure;
 use clap::Args;
 use optimizer_search::budget::Budget;
 use scheduler::Policy;
+use terminal::table::defuse;
 use terminal::{counted, grouped, table};
 use traces::{ReadOptions, Trace};
 
 use super::NAME;
-use crate::cli::{json, say};
 use crate::interrupt;
 use crate::kube::aftermath::{Aftermath, Testbed};
 use crate::kube::capacity::capacity;
@@ -21,9 +21,10 @@ use crate::kube::move_limits::count_csi_nodes_as_read;
 use crate::kube::safe_drain::{DrainArgs, SafeDrain};
 use crate::kube::scale_down::{ScaleDown, scale_down_within};
 use crate::kube::{drain_commands, own_scheduler};
-use crate::records::{CsvFile, defuse};
+use crate::records::CsvFile;
 use crate::table::table_of_reasons;
 use crate::{Start, notes};
+use terminal::{json, say};
 
 #[derive(Args, Debug)]
 struct ClusterArgs {

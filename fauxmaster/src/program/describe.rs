@@ -19,13 +19,12 @@ use traces::name::TraceName;
 use traces::streamed::{Followed, follow_until};
 
 use super::NAME;
-use crate::cli::{complain, json, say};
-use crate::detail::DetailArgs;
 use crate::notes::NoteCode;
 use crate::reading::WindowArgs;
-use crate::replay::TimeArg;
+use crate::run::values::TimeArg;
 use crate::units::ColumnFormat;
 use crate::work::Work;
+use terminal::{complain, json, say};
 
 #[derive(Args, Debug)]
 pub(crate) struct Arguments {
@@ -139,7 +138,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     }
     let description = description
         .with_context(|| format!("{trace}: nothing happens after the trace's beginning"))?;
-    let limit_unit = (!crate::scenario::is_of_google(trace)).then_some(LIMIT_UNIT);
+    let limit_unit = (!crate::run::is_of_google(trace)).then_some(LIMIT_UNIT);
     let text = match args.json {
         true => json(&DescribeJson {
             trace,
@@ -238,7 +237,7 @@ fn runs(of: &Description) -> terminal::Table {
         "size with run length",
     ]);
     let lengths = bands(of).flat_map(|(_, band)| [band.run_s.p25, band.run_s.p50, band.run_s.p75]);
-    let format = DetailArgs::default().detail(false).units().column(lengths.flatten());
+    let format = ColumnFormat::of_durations(lengths.flatten());
     for (name, band) in bands(of) {
         let RunQuantiles { count, p25, p50, p75 } = band.run_s;
         let length = |length: Option<f64>| match length {

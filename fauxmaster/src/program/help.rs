@@ -59,7 +59,7 @@ const REPLAY: &[Group] = &[
     },
     Group {
         heading: "Output",
-        common: "out explore brief full json jobs",
+        common: "out brief full json jobs",
         other: "tasks attempts rentals metrics events export hash-names checkpoint quiet",
     },
     Group {
@@ -101,19 +101,19 @@ const PACKING: &[Group] = &[
     Group {
         heading: "Input",
         common: "trace manifests cluster at",
-        other: "columns slurm-conf lenient machines clone transform kube-cases kube-decisions gpu-report",
+        other: "columns slurm-conf lenient machines clone transform",
     },
     Group {
         heading: "Scheduling",
-        common: "policy policies systems accounting start seed seeds",
-        other: "queue usage-ratio sweep spread spread-services racks taint-gpu-nodes whole-gpus",
+        common: "policy policies accounting start seed seeds",
+        other: "queue usage-ratio spread spread-services racks taint-gpu-nodes whole-gpus",
     },
     Group {
         heading: "Search for the fewest machines",
         common: "trials pending-allowance",
         other: "pending-share keep-constraints machine-order rounds",
     },
-    Group { heading: "Output", common: "out brief placements moves figure json", other: "quiet" },
+    Group { heading: "Output", common: "out placements moves figure json", other: "quiet" },
     CHECKS,
     WHERE_RUNS_EXECUTE,
 ];

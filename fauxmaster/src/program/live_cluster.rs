@@ -99,7 +99,7 @@ mod at_terminal {
         }
 
         fn print(&self, line: &str) {
-            crate::cli::say(NAME, line);
+            terminal::say(NAME, line);
         }
 
         fn end_policy(&self, _: std::os::unix::thread::RawPthread) {

@@ -14,12 +14,12 @@ use traces::export::{CellExport, Exported};
 
 use super::NAME;
 use crate::args::up_to;
-use crate::cli::{complain, json, say};
 use crate::kube::config::policy_by_name;
 use crate::live::{
     ForkOptions, as_trace, find_job, fits, fork, of_fits, of_fork, of_status, open, status, why,
 };
 use crate::{CompactOptions, PackOptions, Start, pack, table};
+use terminal::{complain, json, say};
 
 #[derive(Args, Debug)]
 pub(crate) struct LoadArgs {

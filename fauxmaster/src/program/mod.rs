@@ -24,13 +24,12 @@ use serde::Serialize;
 use traces::Trace;
 
 use crate::args::{CompactShape, PackShape, up_to};
-use crate::cli::{complain, json, say};
 use crate::kube::real::RealScheduler;
-use crate::ordered::Ordered;
 use crate::records::CsvFile;
 use crate::table::in_words;
-use crate::transform::{Transform, TransformArgs, compact_with};
+use crate::transform::{Transform, TransformArgs, compact_transformed};
 use crate::{CompactOptions, kube, pack, placements, table};
+use terminal::{complain, json, say};
 
 /// Simulate the scheduler on a trace or on a saved live cell.
 ///
@@ -122,7 +121,7 @@ struct KubeArgs {
 #[derive(Args, Debug)]
 struct PackArgs {
     #[command(flatten)]
-    shape: Ordered<PackShape>,
+    shape: PackShape,
     /// Write each task's placement to this CSV file.
     ///
     /// For an evicted task, the row also says who evicted it.
@@ -136,7 +135,7 @@ struct PackArgs {
 #[derive(Args, Debug)]
 struct CompactArgs {
     #[command(flatten)]
-    shape: Ordered<CompactShape>,
+    shape: CompactShape,
     #[command(flatten)]
     transform: TransformArgs,
     /// Number of threads (one per core by default).
@@ -152,7 +151,7 @@ struct CompactArgs {
 #[derive(Args, Debug)]
 struct WhyArgs {
     #[command(flatten)]
-    shape: Ordered<PackShape>,
+    shape: PackShape,
     /// Task to explain, as JOB/INDEX.
     ///
     /// A Kubernetes pod can also be given as NAMESPACE/NAME.
@@ -240,7 +239,7 @@ fn run_kube_decisions(args: &KubeArgs) -> anyhow::Result<ExitCode> {
 fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
     let file = args.placements.as_deref().map(CsvFile::create).transpose()?;
     let real = RealScheduler::for_packing(&args.shape.policy)?;
-    let options = args.shape.options_with(real.as_ref().map(RealScheduler::policy))?;
+    let options = args.shape.options(real.as_ref().map(RealScheduler::policy))?;
     let trace = args.shape.load(NAME, &options)?;
     let record = real.as_ref().and_then(RealScheduler::record_path);
     user_files::check_outputs(args.placements.iter().chain(record))?;
@@ -257,7 +256,7 @@ fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn run_compact(args: &CompactArgs) -> anyhow::Result<ExitCode> {
-    let options = args.shape.options_with(None)?;
+    let options = args.shape.options(None)?;
     args.transform.check(&options)?;
     let trace = args.shape.load(NAME, &options)?;
     answer_compact(&trace, &options, args.transform, args.threads, args.json)
@@ -279,8 +278,9 @@ fn answer_compact(
     );
     bar.set_style(ProgressStyle::with_template("{bar:40} {pos}/{len} trials, {elapsed}")?);
     let threads = rayon::ThreadPoolBuilder::new().num_threads(threads.unwrap_or(0)).build()?;
-    let result = threads
-        .install(|| compact_with(trace, options, changes, &|done| bar.set_position(done as u64)));
+    let result = threads.install(|| {
+        compact_transformed(trace, options, changes, &|done| bar.set_position(done as u64))
+    });
     bar.finish_and_clear();
     let compacted = match result {
         Ok(compacted) => compacted,
@@ -295,7 +295,7 @@ fn answer_compact(
     }
     let text = match (changes.transform, is_json) {
         (Transform::None, true) => json(&changes.rules.beside(&compacted.report)?)?,
-        (Transform::None, false) => table::of_compact_by(&compacted.report, changes.rules),
+        (Transform::None, false) => table::of_compact(&compacted.report, changes.rules),
         (_, true) => json(&changes.rules.beside(&compacted)?)?,
         (_, false) => table::of_transformed(&compacted, changes.rules),
     };
@@ -304,7 +304,7 @@ fn answer_compact(
 }
 
 fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
-    let options = args.shape.options_with(None)?;
+    let options = args.shape.options(None)?;
     let trace = args.shape.load(NAME, &options)?;
     let task = trace
         .cell

@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
 use serde::{Deserialize, Serialize};
+use terminal::table::defuse;
 use traces::events::RunEnd;
 use traces::events::{Happened, TableWriter, TaskKey};
 use traces::export::ReplayExport;
@@ -15,7 +16,7 @@ use traces::google_2019::settings::ExportSettings;
 use traces::history::History;
 
 use super::mistaken_output::refuse_trace;
-use crate::records::{CsvFile, defuse};
+use crate::records::CsvFile;
 use crate::run::Run;
 use crate::work::Work;
 

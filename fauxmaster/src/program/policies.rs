@@ -1,8 +1,8 @@
 //! The lists of placement policies in the help and in `fauxmaster policies`. The policies that the manual teaches come first.
 
-use std::io::{self, IsTerminal};
-
 use scheduler::Policy;
+
+use crate::kube::config::is_alias;
 
 /// A policy that the guides use, with a line that says when to choose it.
 struct Taught {
@@ -32,18 +32,10 @@ pub(super) fn help() -> String {
     format!("{}\n\n{heading}\n  {}", taught_list(), lines.join(",\n  "))
 }
 
-/// Returns the output of `fauxmaster policies`. Only a terminal gets headings, because scripts read a name from each line.
+/// Returns the output of `fauxmaster policies`.
 pub(super) fn list() -> String {
-    if io::stdout().is_terminal() {
-        let rows: String =
-            others().iter().map(|policy| row(policy.name(), policy.about())).collect();
-        return format!("{}\n\nMore policies:{rows}", taught_list());
-    }
-    let mut text = String::new();
-    for policy in scheduler::policies() {
-        text += &format!("{:<24}{}\n", policy.name(), policy.about());
-    }
-    text + "kube-1.34-most-allocated kube-scheduler 1.34 with MostAllocated, which also scores GPUs"
+    let rows: String = others().iter().map(|policy| row(policy.name(), policy.about())).collect();
+    format!("{}\n\nMore policies:{rows}", taught_list())
 }
 
 fn taught_list() -> String {
@@ -51,10 +43,11 @@ fn taught_list() -> String {
     format!("Policies:{rows}")
 }
 
-/// Returns the policies that are not taught, including any that a user's program has added.
+/// Returns the policies that are neither taught nor aliases, including any that a user's program has added.
 fn others() -> Vec<Policy> {
     let mut policies = scheduler::policies();
     policies.retain(|policy| TAUGHT.iter().all(|taught| taught.name != policy.name()));
+    policies.retain(|policy| !is_alias(policy.name()));
     policies
 }
 

@@ -11,7 +11,6 @@ use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use replay::records::{AttemptRecord, JobRecord, RentalRecord, TaskRecord};
-use replay::replayed::Replayed;
 use replay::{NeverRan, Options, Paused, Point, Report, Watch};
 use serde::Serialize;
 use signal_hook::consts::SIGINT;
@@ -24,14 +23,12 @@ use traces::history::History;
 use traces::recorded::Recorded;
 use traces::sample::Sample;
 use traces::stream::Sizes;
-use warnings::Warning;
 
 use super::NAME;
 use super::brief::Summary;
 use super::mistaken_output::TraceOption;
 use super::outputs::{OutputArgs, Outputs};
 use crate::checkpoint::Checkpoint;
-use crate::cli::{complain, json, say};
 use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed};
 use crate::focus::Focus;
 use crate::kube::real::RealScheduler;
@@ -40,10 +37,10 @@ use crate::notes::NoteCode;
 use crate::policy_files;
 use crate::progress::Display;
 use crate::records::CsvFile;
-use crate::replay::{of_point, of_replay_in};
+use crate::replay::{of_point, of_replay};
 use crate::run::{Feature, Run, RunConfig};
-use crate::units::Units;
 use crate::work::Work;
+use terminal::{complain, json, say};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Arguments {
@@ -175,7 +172,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         .and_then(|_| flag::register(SIGINT, Arc::clone(is_interrupted)))
         .context("cannot listen for Ctrl-C")?;
     let report = match args.checkpoint {
-        Some(_) => work.try_replay(&replay_options, &mut onlooker, true, paused)?,
+        Some(_) => work.replay(&replay_options, &mut onlooker, true, paused)?,
         None => run.replay(&work, &replay_options, &mut onlooker)?,
     };
     onlooker.bar.finish_and_clear();
@@ -261,35 +258,28 @@ fn opening_notes(args: &Arguments, run: &Run, work: &Work) -> Vec<String> {
 fn in_full(
     args: &Arguments,
     run: &Run,
-    replayed: &Replayed,
+    report: &Report,
     history: &History,
 ) -> anyhow::Result<String> {
-    let report = &replayed.report;
     let doctor = traces::remarks::own_findings(history);
-    let noted = Noted {
-        report,
-        warning_codes: &replayed.warnings,
-        notes: doctor.lines(|_| true),
-        note_codes: NoteCode::all_of(&doctor),
-    };
-    let units = args.detail.detail(args.json).units();
+    let noted =
+        Noted { report, notes: doctor.lines(|_| true), note_codes: NoteCode::all_of(&doctor) };
     if args.config.recorded && history.log.starts.is_empty() && history.cell.kube.is_none() {
-        return of_recorded(run, noted, args.json, units);
+        return of_recorded(run, noted, args.json);
     }
     if args.json {
         return json(&noted);
     }
     let changes = run.changes();
-    let tables = of_replay_in(report, units);
+    let tables = of_replay(report);
     Ok(if changes.is_empty() { tables } else { format!("changed by{changes}\n{tables}") })
 }
 
-/// A report with the codes of its warnings, and with what the reader says about its trace.
+/// A report with what the reader says about its trace.
 #[derive(Serialize)]
 struct Noted<'a> {
     #[serde(flatten)]
     report: &'a Report,
-    warning_codes: &'a [Warning],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -412,7 +402,7 @@ impl Watch for Onlooker<'_> {
 
 /// Formats the recorded cell. Its hourly samples count every row of the tables, also those of tasks that
 /// a replay holds back.
-fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool, units: Units) -> anyhow::Result<String> {
+fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool) -> anyhow::Result<String> {
     let (report, mut all) = (noted.report, serde_json::to_value(noted)?);
     let mut samples = report.samples.iter().map(|point| point.sample.clone()).collect();
     if run.trace_name().has_rows() && run.sample_every.micros() == Options::SAMPLE_EVERY_US {
@@ -422,7 +412,7 @@ fn of_recorded(run: &Run, noted: Noted<'_>, is_json: bool, units: Units) -> anyh
     if is_json {
         return json(&all);
     }
-    Ok(format!("{}\n{}", crate::replay::of_recorded(&samples), of_replay_in(report, units)))
+    Ok(format!("{}\n{}", crate::replay::of_recorded(&samples), of_replay(report)))
 }
 
 fn hourly_samples(run: &Run) -> anyhow::Result<Vec<Sample>> {

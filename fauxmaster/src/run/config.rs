@@ -21,7 +21,6 @@ use super::values::{
 };
 use crate::args::{AccountingName, QueueName, RatioArg};
 use crate::autoscaling::{LimitsName, ScaleName};
-use crate::ordered::{LARGEST_FIRST, orders};
 use crate::reading::WindowArgs;
 
 /// The policy unless another is named.
@@ -535,7 +534,7 @@ impl RunConfig {
     /// Returns the discipline that `--queue` names, if it names one and not an order.
     #[must_use]
     pub fn discipline(&self) -> Option<&str> {
-        orders().all(|it| it.get_name() != self.queue()).then_some(self.queue())
+        QueueName::from_str(self.queue(), false).is_err().then_some(self.queue())
     }
 
     /// Returns the order of the tasks that no discipline orders.
@@ -547,7 +546,7 @@ impl RunConfig {
     /// Returns the order that `--queue` gives every policy, if it names one.
     pub(super) fn ordering(&self) -> Option<Ordering> {
         match self.queue() {
-            LARGEST_FIRST => Some(Ordering::LargestFirst),
+            "largest-first" => Some(Ordering::LargestFirst),
             "fifo" => Some(Ordering::Submission),
             _ => None,
         }
@@ -601,10 +600,5 @@ impl RunConfig {
             all.extend(values.into_iter().map(|value| (id.replace('_', "-"), value)));
         }
         all
-    }
-
-    /// Returns the help of an option by its field.
-    pub(crate) fn help_of(id: &str) -> Option<&'static clap::builder::StyledStr> {
-        PARSER.get_arguments().find(|it| it.get_id() == id)?.get_help()
     }
 }

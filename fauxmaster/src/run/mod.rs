@@ -1,6 +1,6 @@
 //! The one description of a replay, and the way from it to the engine.
 //!
-//! In: a [`RunConfig`], which the command line, a study, `experiments replay` and Python fill. Out: the
+//! In: a [`RunConfig`], which the command line, a study and Python fill. Out: the
 //! [`Work`] and the [`replay::Options`] that the engine takes. Every front end goes through the same steps:
 //!
 //! 1. [`RunConfig::resolve`] fills in the defaults that depend on other options, and refuses what does not go together.

@@ -6,7 +6,7 @@ use scheduler::queue::DISCIPLINES;
 
 use super::config::DEFAULT;
 use super::{Run, RunConfig};
-use crate::ordered::orders;
+use crate::args::QueueName;
 
 /// An option, the disciplines that read it, and how to take its default. Without names, all that plan by run times read it.
 type Own = (&'static str, &'static [&'static str], fn(&mut RunConfig));
@@ -29,7 +29,7 @@ fn reads(readers: &[&str], queue: &str) -> bool {
 #[must_use]
 pub fn queues() -> PossibleValuesParser {
     let disciplines = DISCIPLINES[1..].iter().map(|it| PossibleValue::new(it.name).help(it.about));
-    PossibleValuesParser::new(orders().chain(disciplines))
+    PossibleValuesParser::new(QueueName::possible_values().chain(disciplines))
 }
 
 impl RunConfig {

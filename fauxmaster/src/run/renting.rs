@@ -130,7 +130,7 @@ impl Run {
         SeriesOptions { table: self.table_options(), start: self.series_start.clone() }
     }
 
-    /// Says how the series will be read, before any replay is prepared. Errors are left to the replays. This is unstable.
+    /// Says how the series will be read, before any replay is prepared. Errors are left to the replays.
     #[must_use]
     pub fn series_notes(&self, work: &Work) -> Vec<String> {
         let (history, reading) = (&work.recording, self.series_options());

@@ -31,7 +31,7 @@ const GOOGLE_2011_RATIO: &str = "cpu=0.86,ram=0.8";
 const GOOGLE_2011_GRACE_PERIOD: &str = "30s";
 
 /// The ratios of the preset in 0.3, with which its checkpoints go on.
-const RELEASED_RATIOS: [&str; 4] = [
+const RATIOS_OF_0_3: [&str; 4] = [
     "free:cpu=0.47,ram=0.8",
     "batch:cpu=1,ram=0.8",
     "production:cpu=1,ram=0.8",
@@ -181,7 +181,7 @@ impl RunConfig {
     }
 
     /// Gives a preset the values that it had in 0.3.
-    pub(crate) fn apply_released_preset(&mut self) {
+    pub(crate) fn apply_preset_of_0_3(&mut self) {
         if self.preset.is_none() {
             return;
         }
@@ -190,7 +190,7 @@ impl RunConfig {
         self.apply_preset();
         (self.usage_ratio, self.grace_period) = given;
         if self.takes_band_ratios() && self.usage_ratio.is_none() {
-            for fitted in RELEASED_RATIOS.map(constant::<BandRatioArg>) {
+            for fitted in RATIOS_OF_0_3.map(constant::<BandRatioArg>) {
                 if self.band_ratio.iter().all(|it| it.band != fitted.band) {
                     self.band_ratio.push(fitted);
                 }
@@ -257,7 +257,7 @@ mod tests {
             (run.ratio().cpu_permille, run.band_ratio.len(), run.grace_period.map(TimeArg::micros))
         };
         assert_eq!(values(&config), (860, 0, Some(30_000_000)));
-        config.apply_released_preset();
+        config.apply_preset_of_0_3();
         assert_eq!(values(&config), (270, 4, None));
     }
 }

@@ -1,8 +1,8 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
 use anyhow::Context;
+use replay::Report;
 use replay::priorities::draw_priorities;
-use replay::replayed::Replayed;
 use replay::{Options, Watch, what_if};
 use traces::history::{HistoryOptions, What};
 use traces::input::TableOptions;
@@ -37,7 +37,7 @@ impl Run {
         self.read_as(MachineForm::Complete, Holding::Whole(Some(cause)))
     }
 
-    /// Does the same, but leaves a long trace on disk unless an option needs it whole. This is unstable.
+    /// Does the same, but leaves a long trace on disk unless an option needs it whole.
     ///
     /// The tasks then have other numbers in each stretch of a replay.
     pub fn read_streamed(&self, sizes: Sizes) -> anyhow::Result<Work> {
@@ -211,11 +211,11 @@ impl Run {
         work: &Work,
         options: &Options,
         watch: &mut dyn Watch,
-    ) -> anyhow::Result<Replayed> {
+    ) -> anyhow::Result<Report> {
         if policy_files::is_named(options.policy.name()) {
             return policy_files::replay(self, work, options, watch);
         }
-        Ok(work.try_replay(options, watch, false, None)?)
+        Ok(work.replay(options, watch, false, None)?)
     }
 
     /// Changes the workload that several policies share. The seed of the first draws jobs and machines.
@@ -301,7 +301,7 @@ impl Run {
     /// Changes the load, the priorities, the failures and the number of cells.
     pub(crate) fn change(&self, work: &mut Work, seed: u64) -> Result<(), TraceError> {
         if let Some(FactorArg(factor)) = self.load {
-            work.try_change_load(factor, seed)?;
+            work.change_load(factor, seed)?;
         }
         if let Some(shares) = &self.draw_priorities {
             work.change_history(&mut |history| draw_priorities(history, &shares.0, seed))?;

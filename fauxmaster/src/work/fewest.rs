@@ -5,7 +5,6 @@ use cell::Cell;
 use replay::fewest::{HarmLimits, clearly_fewer};
 use replay::fewest::{Probe, probe, search_thoroughly};
 use replay::offered_load::resize_cell;
-use replay::replayed::Replayed;
 use replay::synthetic::Synthetic;
 use replay::{Options, Report};
 use warnings::Warning;
@@ -53,7 +52,7 @@ impl Work {
         &mut self,
         options: &Options,
         share: ShareArg,
-        mut replay: impl FnMut(&Self) -> anyhow::Result<Replayed>,
+        mut replay: impl FnMut(&Self) -> anyhow::Result<Report>,
     ) -> anyhow::Result<Option<usize>> {
         let probe = self.measure_demand(options, share)?;
         let on = |count, probe, measures_load| Self {

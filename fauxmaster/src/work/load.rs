@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 use replay::demand::{LogDemand, PlainDemand};
 use replay::offered_load::{self, OfferedLoad};
-use replay::{Options, Start, Unbalanced, Watch};
+use replay::{Failure, Options, Start, Watch};
 use traces::TraceError;
 use traces::progress::{Step, Total};
 
@@ -41,7 +41,6 @@ impl Watch for Passing {
 
 impl Work {
     /// Lets an offered load give this work the machines that it gave `prepared` with this seed, whichever jobs are drawn.
-    /// This is unstable.
     pub fn keep_machines_of(&mut self, prepared: &Self, seed: u64) {
         self.fixed_cell = Some(FixedCell {
             machine_count: offered_load::machine_count(&prepared.recording),
@@ -49,7 +48,7 @@ impl Work {
         });
     }
 
-    /// Leaves the offered load out of reports, which saves a replay for each. This is unstable.
+    /// Leaves the offered load out of reports, which saves a replay for each.
     pub fn skip_measuring_load(&mut self) {
         self.measures_load = false;
     }
@@ -58,7 +57,7 @@ impl Work {
     ///
     /// # Errors
     /// As [`Work::replay`].
-    pub fn offered_load(&self, options: &Options) -> Result<OfferedLoad, Unbalanced> {
+    pub fn offered_load(&self, options: &Options) -> Result<OfferedLoad, Failure> {
         match self.load_of_job_log(options).or_else(|| self.load_of_plain_tasks(options)) {
             Some(load) => Ok(load),
             None => {
@@ -67,7 +66,7 @@ impl Work {
                     "measuring the offered load",
                     Total::Known(end_us.saturating_sub(begin_us)),
                 );
-                offered_load::measure_watched(
+                offered_load::measure(
                     self.stretches(false, None).as_mut(),
                     options,
                     &mut Passing { step, begin_us },
@@ -104,7 +103,7 @@ impl Work {
 
     /// Measures the offered load for the reports of these policies. That of a synthetic trace is left
     /// until after the replay, because it takes minutes for a month.
-    pub(crate) fn note_offered_load(&mut self, policies: &[Options]) -> Result<(), Unbalanced> {
+    pub(crate) fn note_offered_load(&mut self, policies: &[Options]) -> Result<(), Failure> {
         for options in policies.iter().filter(|_| self.measures_load) {
             if self.synthetic.is_none()
                 && !self.rents(options)

@@ -26,7 +26,7 @@ type PlaceOf<'a> = &'a dyn Fn(TaskId) -> u64;
 const READABLE: &str = "this process has written the temporary files";
 
 impl Work {
-    /// Whether the jobs are on disk. `recording` then has only a specimen of each kind of job. This is unstable.
+    /// Whether the jobs are on disk. `recording` then has only a specimen of each kind of job.
     #[must_use]
     pub const fn is_streamed(&self) -> bool {
         self.stream.is_some()
@@ -43,7 +43,7 @@ impl Work {
         )
     }
 
-    /// Checks that the memory holds so many replays at a time. This is unstable.
+    /// Checks that the memory holds so many replays at a time.
     pub fn check_memory(&self, replay_count: usize) -> Result<(), TraceError> {
         let need = match &self.stream {
             Some(stream) => Need::of_new(stream.most_alive_count(), Held::Alive),

@@ -267,7 +267,7 @@ fn a_gang_waits_for_the_migration_of_one_of_its_tasks() {
     for policy in ["best-fit", "kube-most-allocated"] {
         let (report, tasks) =
             with_hooks(&site, &format!("--policy {policy}"), hook("timer")).unwrap();
-        assert_eq!(report.migrations, Some(1), "{policy}");
+        assert_eq!(report.metrics.value("migrations"), Some(1.0), "{policy}");
         assert_eq!(tasks.iter().map(|it| it.finish_time.unwrap()).collect::<Vec<_>>(), [110.0; 2]);
     }
 }

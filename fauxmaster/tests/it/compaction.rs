@@ -1,7 +1,7 @@
 //! Tests cell compaction (Borg §5.1) on small cells with known answers.
 
 use fauxmaster::report::CompactReport;
-use fauxmaster::{CompactError, CompactOptions, PackOptions, compact, pack};
+use fauxmaster::{CompactError, CompactOptions, CompactRules, PackOptions, compact, pack};
 use proptest::prelude::{ProptestConfig, any, prop_assert, prop_assert_eq, proptest};
 use scheduler::{Policy, Slot, policies};
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn reports(trace: &Trace, allowance: f64) -> Vec<CompactReport> {
 }
 
 fn report(trace: &Trace, options: &CompactOptions) -> CompactReport {
-    let report = compact(trace, options, &|_| ()).unwrap();
+    let (report, _) = compact(trace, options, CompactRules::default(), &|_| ()).unwrap();
     CompactReport { seconds: 0.0, ..report }
 }
 
@@ -110,7 +110,10 @@ fn jobs_larger_than_half_the_cell_get_soft_constraints() {
     assert_eq!(softened(job("j", 6, 1)), 0); // the job has no rule to soften
     // For a job of half the cell the constraint stays hard, and no number of copies helps.
     let hard = trace(&[machines(10)], &[with(job("j", 5, 1), nowhere)]);
-    assert!(compact(&hard, &options(policies().remove(0), 0.0), &|_| ()).is_err());
+    assert!(
+        compact(&hard, &options(policies().remove(0), 0.0), CompactRules::default(), &|_| ())
+            .is_err()
+    );
 }
 
 #[test]
@@ -125,7 +128,7 @@ fn a_task_that_fits_no_machine_is_told() {
     for policy in policies() {
         let check = |clones, expected| {
             let options = CompactOptions { clones, ..options(policy.clone(), 0.0) };
-            match compact(&trace, &options, &|_| ()).unwrap_err() {
+            match compact(&trace, &options, CompactRules::default(), &|_| ()).unwrap_err() {
                 CompactError::DoesNotFit { clones, pending, allowed, .. } => {
                     assert_eq!((clones, pending, allowed), expected);
                 }
@@ -144,13 +147,19 @@ fn options_that_make_no_sense_are_refused() {
     let check = |change: &dyn Fn(&mut CompactOptions), expected: CompactError| {
         let mut options = options(policies().remove(0), 0.0);
         change(&mut options);
-        assert_eq!(compact(&trace, &options, &|_| ()).unwrap_err(), expected);
+        assert_eq!(
+            compact(&trace, &options, CompactRules::default(), &|_| ()).unwrap_err(),
+            expected
+        );
     };
     check(&|options| options.trials = 0, CompactError::Nothing);
     check(&|options| options.pending_allowance = 1.0, CompactError::Allowance(1.0));
     check(&|options| options.pending_allowance = -0.1, CompactError::Allowance(-0.1));
     let nan = CompactOptions { pending_allowance: f64::NAN, ..options(policies().remove(0), 0.0) };
-    assert!(matches!(compact(&trace, &nan, &|_| ()), Err(CompactError::Allowance(_))));
+    assert!(matches!(
+        compact(&trace, &nan, CompactRules::default(), &|_| ()),
+        Err(CompactError::Allowance(_))
+    ));
 }
 
 /// Returns a trace with machines and tasks of several sizes, so that policies differ.
@@ -190,7 +199,8 @@ fn the_report_is_the_same_on_any_number_of_threads() {
 fn progress_is_told_once_a_trial() {
     let told = std::sync::Mutex::new(Vec::new());
     let options = options(policies().remove(0), 0.0);
-    compact(&mixed(), &options, &|done| told.lock().unwrap().push(done)).unwrap();
+    compact(&mixed(), &options, CompactRules::default(), &|done| told.lock().unwrap().push(done))
+        .unwrap();
     let mut told = told.into_inner().unwrap();
     told.sort_unstable();
     assert_eq!(told, [1, 2, 3, 4]);

@@ -1,6 +1,6 @@
 //! Prices, power and cluster autoscalers, on cases that were worked out by hand. `python/tests/test_cost.py` has others' numbers.
 
-use replay::{Options, Scenario, Whole, replay_scenario};
+use replay::{Options, Scenario, Whole, replay_in_stretches};
 use scheduler::own::Hooks;
 use scheduler::{Accounting, ClusterAutoscaler, Policy};
 
@@ -154,7 +154,7 @@ fn a_drain_keeps_disruption_budgets() {
         let (mut scenario, mut whole) =
             (Scenario::default(), Whole { history: &history, pause_every_us: None });
         scenario.autoscaler = Some(autoscaler);
-        let report = replay_scenario(&mut whole, &options, scenario, &mut (), None).unwrap();
+        let report = replay_in_stretches(&mut whole, &options, &scenario, &mut (), None).unwrap();
         assert_eq!(report.metrics.value("tasks_disrupted"), Some(budget.into()), "{autoscaler:?}");
     }
 }

@@ -16,7 +16,7 @@ use fauxmaster::live::virtual_cell::VirtualCell;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use replay::{AfterEviction, BandReport, Options, Report, Scenario, Watch, Whole};
+use replay::{AfterEviction, Options, Report, Scenario, Watch, Whole};
 use scheduler::queue::DISCIPLINES;
 use scheduler::{Accounting, Policy, QueueOrder};
 use serde_json::{from_value, json};
@@ -113,7 +113,8 @@ impl Workload {
             .filter_map(|(id, job)| Some((id, (job.runs_s? + 50) * 1_000_000)));
         history.requested_us = requested.collect::<BTreeMap<_, _>>().into();
         let whole = &mut Whole { history: &history, pause_every_us: None };
-        let report = replay::replay_scenario(whole, &options, scenario, &mut moves, None).unwrap();
+        let report =
+            replay::replay_in_stretches(whole, &options, &scenario, &mut moves, None).unwrap();
         (moves, report)
     }
 
@@ -193,9 +194,9 @@ impl Workload {
     }
 }
 
-/// Compares the workloads of some seeds, and returns the bands of all replays.
-fn compare(seed_count: u64, draw: impl Fn(&mut ChaCha8Rng) -> Workload) -> Vec<BandReport> {
-    let mut bands = Vec::new();
+/// Compares the workloads of some seeds, and returns the reports of their replays.
+fn compare(seed_count: u64, draw: impl Fn(&mut ChaCha8Rng) -> Workload) -> Vec<Report> {
+    let mut reports = Vec::new();
     for (seed, policy) in
         (0..seed_count).zip(["borg-hybrid", "best-fit", "e-pvm"].into_iter().cycle())
     {
@@ -210,9 +211,13 @@ fn compare(seed_count: u64, draw: impl Fn(&mut ChaCha8Rng) -> Workload) -> Vec<B
                 "seed {seed} at {at_s} s: {workload:?}\n{replayed:?}\n{live:?}"
             );
         }
-        bands.extend(report.bands);
+        reports.push(report);
     }
-    bands
+    reports
+}
+
+fn preemptions(report: &Report) -> f64 {
+    report.metrics.value("preemptions").unwrap()
 }
 
 /// Makes endless jobs that arrive 20 s apart.
@@ -222,7 +227,7 @@ fn jobs(count: u64, mut change: impl FnMut(Job) -> Job) -> Vec<Job> {
 
 #[test]
 fn placements_and_preemptions_agree_when_a_machine_is_lost() {
-    let bands = compare(60, |random| {
+    let reports = compare(60, |random| {
         let mut priorities: Vec<u8> = (0..=10).collect();
         priorities.shuffle(random);
         Workload {
@@ -238,12 +243,13 @@ fn placements_and_preemptions_agree_when_a_machine_is_lost() {
             ..Workload::default()
         }
     });
-    assert!(bands.iter().any(|it| it.preempted > 0 && it.machine_removed > 0));
+    assert!(reports.iter().any(|report| preemptions(report) > 0.0
+        && report.bands.iter().any(|band| band.machine_removed > 0)));
 }
 
 #[test]
 fn users_take_the_same_turns_when_a_large_task_ends() {
-    let bands = compare(30, |random| {
+    let reports = compare(30, |random| {
         let mut jobs = jobs(8, |job| Job {
             user: ["ann", "ben", "cid"][random.random_range(0..3)],
             priority: u8::from(job.at_s < 660),
@@ -259,13 +265,13 @@ fn users_take_the_same_turns_when_a_large_task_ends() {
             ..Workload::default()
         }
     });
-    assert!(bands.iter().any(|it| it.finished > 0));
+    assert!(reports.iter().flat_map(|report| &report.bands).any(|band| band.finished > 0));
 }
 
 #[test]
 fn victims_stop_in_the_same_time_and_come_back_in_the_same_order() {
     // One task runs at a time, so that the choice of victims has no ties.
-    let bands = compare(30, |random| {
+    let reports = compare(30, |random| {
         let jobs = (0..10).map(|at: u32| Job {
             user: ["ann", "ben"][random.random_range(0..2)],
             priority: if at % 3 == 2 { 9 } else { 0 },
@@ -283,13 +289,13 @@ fn victims_stop_in_the_same_time_and_come_back_in_the_same_order() {
             ..Workload::default()
         }
     });
-    assert!(bands.iter().map(|it| it.preempted).sum::<u64>() > 20);
+    assert!(reports.iter().map(preemptions).sum::<f64>() > 20.0);
 }
 
 #[test]
 fn reclaimed_room_goes_to_the_same_tasks_and_is_taken_from_the_same() {
     // The master leaves a reservation up to 5 % of its limit too high, for which the machine has slack.
-    let bands = compare(6, |random| Workload {
+    let reports = compare(6, |random| Workload {
         machines: vec![(8.875, 64.0)],
         jobs: jobs(6, |job| Job {
             priority: u8::from(job.at_s < 660),
@@ -300,7 +306,7 @@ fn reclaimed_room_goes_to_the_same_tasks_and_is_taken_from_the_same() {
         checks_s: vec![800, 5000, 5500],
         ..Workload::default()
     });
-    assert!(bands.iter().any(|it| it.out_of_room > 0));
+    assert!(reports.iter().flat_map(|report| &report.bands).any(|band| band.out_of_room > 0));
 }
 
 #[test]

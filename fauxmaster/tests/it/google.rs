@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use fauxmaster::{CompactOptions, PackError, PackOptions, Start, compact, pack};
+use fauxmaster::{CompactOptions, CompactRules, PackError, PackOptions, Start, compact, pack};
 use scheduler::{Accounting, Policy, Speed, UsageRatio, policies};
 use traces::{ReadOptions, Trace, load};
 
@@ -144,7 +144,7 @@ fn the_hybrid_needs_at_most_13_500_machines() {
         trials: 2,
         ..CompactOptions::new(Policy::by_name("borg-hybrid").unwrap(), 1)
     };
-    let report = compact(&TRACE, &options, &|_| ()).unwrap();
+    let (report, _) = compact(&TRACE, &options, CompactRules::default(), &|_| ()).unwrap();
     assert_eq!(report.task_count, TASK_COUNT);
     assert_eq!(report.pending_allowed, 252); // 0.2 % of 126,442 is 252.9
     assert!(!report.pending_only_picky); // this trace has no picky tasks

@@ -38,7 +38,6 @@ mod queueing;
 mod random_cluster;
 mod recorded_logs;
 mod regressions;
-mod released;
 mod replay;
 mod run_config;
 mod scenarios;

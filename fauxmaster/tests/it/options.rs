@@ -93,10 +93,7 @@ fn outcome(site: &Site, options: &str) -> Option<impl PartialEq + use<>> {
         return None;
     }
     let mut report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    Some((
-        site.rows("t.csv"),
-        ["metrics", "samples", "autoscaling", "memory_shortages"].map(|key| report[key].take()),
-    ))
+    Some((site.rows("t.csv"), ["metrics", "samples", "autoscaling"].map(|key| report[key].take())))
 }
 
 #[test]

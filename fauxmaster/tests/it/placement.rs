@@ -222,7 +222,10 @@ fn a_move_lets_a_large_task_start_and_costs_its_time_under_any_score() {
         assert_eq!(finishes("--migrate --migration-budget 0"), finishes(""), "{policy}");
         let moved = finishes("--migrate 40s");
         assert!(["1040 51 1002 200", "1000 51 1042 200"].contains(&&*moved), "{policy}: {moved}");
-        assert_eq!(site.replay(&format!("--policy {policy} --migrate"))["migrations"], 1);
+        assert_eq!(
+            site.replay(&format!("--policy {policy} --migrate"))["metrics"]["migrations"]["value"],
+            1.0
+        );
     }
     let needs = |cost| {
         metrics(
@@ -252,11 +255,15 @@ fn a_move_makes_room_for_a_gang() {
 fn moves_stay_within_their_budgets() {
     let site = Site::new("generated:gpu,scale=0.2 --cluster 14:cpu=96,ram=384Gi,gpu=8");
     let moves = |options: &str| {
-        site.replay(&format!("--policy random-fit --until 239m --migrate {options}"))["migrations"]
-            .as_u64()
+        site.replay(&format!("--policy random-fit --until 239m --migrate {options}"))["metrics"]["migrations"]["value"]
+            .as_f64()
             .unwrap()
     };
-    assert!(moves("") > 8 && (1..=8).contains(&moves("--migration-budget 2")), "{}", moves(""));
+    assert!(
+        moves("") > 8.0 && (1.0..=8.0).contains(&moves("--migration-budget 2")),
+        "{}",
+        moves("")
+    );
     // One job has a task on each of three machines, and two large tasks come one after the other.
     let lines =
         ",service a,0,1000,1,1,s b,0,1000,1,1,s c,0,1000,1,1,s x,100,900,4,1, y,101,900,4,1,";
@@ -274,11 +281,12 @@ fn moves_stay_within_their_budgets() {
         );
         work.replay(&replay::Options { warm_up_us: 0, ..options }, &mut (), false, None)
             .unwrap()
-            .migrations
+            .metrics
+            .value("migrations")
             .unwrap()
     };
     assert_eq!(
         [moves_until(0, 500), moves_until(1, 150), moves_until(1, 500), moves_until(2, 150)],
-        [0, 1, 2, 2]
+        [0.0, 1.0, 2.0, 2.0]
     );
 }

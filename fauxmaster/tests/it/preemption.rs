@@ -228,7 +228,7 @@ fn a_move_costs_a_pause_or_also_the_progress_of_a_batch_task() {
     let lost_s = |site: &Site, options: &str| {
         let report =
             site.replay(&format!("--policy e-pvm --pass-every 0s --check-invariants {options}"));
-        assert_eq!(report["migrations"], 1);
+        assert_eq!(report["metrics"]["migrations"]["value"], 1.0);
         Value::from(3600.0 * report["metrics"]["lost_work_core_hours"]["value"].as_f64().unwrap())
     };
     assert_near(&lost_s(&site(""), "--migrate 30s --after-eviction restart"), 30.0, 1e-9);

@@ -525,3 +525,46 @@ fn the_standard_names_of_options_mean_the_same() {
     );
     assert_ne!(released, replay("--children closed-loop"));
 }
+
+#[test]
+fn a_pipe_gets_the_summary_unless_it_asks_for_everything() {
+    let text = |more: &[&str]| {
+        let words = ["replay", "--trace", "steady:20", "--until", "15m", "--warm-up", "0s"];
+        String::from_utf8(run(&[&words, more].concat()).stdout).unwrap()
+    };
+    let (usual, full) = (text(&[]), text(&["--full"]));
+    assert_eq!(usual, text(&["--full", "--brief"]));
+    assert!(usual.starts_with("Replayed 900 s") && usual.lines().count() <= 25, "{usual}");
+    assert!(full.contains("evictions per task-week") && !full.contains("Add --full"), "{full}");
+}
+
+#[test]
+fn aliases_of_policies_work_but_are_not_listed() {
+    let list = String::from_utf8(run(&["policies"]).stdout).unwrap();
+    let is_listed = |name| list.lines().any(|line| line.split_whitespace().next() == Some(name));
+    assert!(list.starts_with("Policies:") && is_listed("kube-1.36"), "{list}");
+    for alias in ["kube-default", "kube-default-all-nodes", "kube-most-allocated"] {
+        assert!(!is_listed(alias), "{list}");
+        let report = json(&["pack", "--trace", &example("hello"), "--policy", alias, "--json"]);
+        assert_eq!(report["policy"], alias);
+    }
+}
+
+#[test]
+fn less_work_waits_in_a_full_cell_with_the_optimizer() {
+    let waited = |policy| -> f64 {
+        let words = "replay --trace steady:200,rate=10 --accounting limits --until 15m --warm-up 5m --json --policy";
+        let report = json(&Vec::from_iter(words.split(' ').chain([policy])));
+        let bands = report["bands"].as_array().unwrap().iter();
+        bands.map(|band| band["worth_hours_pending"].as_f64().unwrap()).sum()
+    };
+    assert!(waited("borg-hybrid+optimizer") < waited("borg-hybrid"));
+    is_refused(&["replay", "--policy", "best-fit+optimizer", "--budget", "500ms"], &["500steps"]);
+}
+
+#[test]
+fn a_replay_refuses_a_sample_for_kubernetes_and_a_fill_in_percent() {
+    let sampled = ["replay", "--policy", "kube-1.34", "--sample", "5"];
+    is_refused(&sampled, &["percentageOfNodesToScore"]);
+    is_refused(&["replay", "--trace", "steady:10,fill=98"], &["`fill` is 0.01 to 2"]);
+}

@@ -1,6 +1,6 @@
 //! Replays of an M/M/c queue against Erlang's C formula.
 
-use fauxmaster::stats::Interval;
+use fauxmaster::stats::{Interval, difference_of};
 use fauxmaster::work::Work;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -78,7 +78,7 @@ fn bootstrap_intervals_cover_the_true_wait_however_many_resamples_there_are() {
         };
         let resampled = (0..20).map(|draw| {
             let mut work = work.clone();
-            work.draw_jobs(seed << 8 | draw);
+            work.draw_jobs(seed << 8 | draw).unwrap();
             wait(&work)
         });
         (wait(&work), resampled.collect())
@@ -88,8 +88,7 @@ fn bootstrap_intervals_cover_the_true_wait_however_many_resamples_there_are() {
     let error = (traces.iter().map(|it| (it.0 - truth).powi(2)).sum::<f64>() / 60.0).sqrt();
     // With Student's quantile for each.
     for (count, quantile) in [(5, 2.776), (20, 2.093)] {
-        let intervals =
-            traces.iter().map(|it| Interval::of_bootstrap(it.0, &it.1[..count]).unwrap());
+        let intervals = traces.iter().map(|it| bootstrap_interval(it.0, &it.1[..count]));
         let covered = intervals.clone().filter(|it| (it.low..it.high).contains(&truth)).count();
         // 57 are expected, with a standard deviation of 1.7.
         assert!(covered >= 53, "{covered} of 60 with {count} resamples");
@@ -107,4 +106,11 @@ fn bootstrap_intervals_cover_the_true_wait_however_many_resamples_there_are() {
     let inside = traces.iter().filter(is_inside).count();
     // A trace that is like its resamples is neither the lowest nor the highest in 19 of 21 cases.
     assert!(inside >= 48, "{inside} of 60 traces lie within their resamples");
+}
+
+/// Returns the interval around an estimate whose standard error is the deviation of the resamples' estimates.
+fn bootstrap_interval(estimate: f64, resampled: &[f64]) -> Interval {
+    let of_mean = difference_of(resampled).interval.unwrap();
+    let half_width = (of_mean.high - of_mean.low) / 2.0 * (resampled.len() as f64).sqrt();
+    Interval { low: estimate - half_width, high: estimate + half_width }
 }

@@ -1,5 +1,7 @@
 //! The recorded starts of job logs, and the widths of their jobs.
 
+use fauxmaster::focus::metrics_for;
+use fauxmaster::measure::{Command, Input, Measured, Setup};
 use serde_json::{Value, json};
 use test_support::outside_trace;
 
@@ -49,6 +51,38 @@ fn a_replay_is_held_against_the_record_while_the_arrivals_are_its_own() {
         assert_near(&metrics["wait_rank_correlation"]["value"], 0.5, 1e-9);
         let doubled = site.replay("--queue fcfs --drain --load 2");
         assert!(doubled["metrics"]["wait_over_recorded"]["value"].is_null());
+    }
+}
+
+/// Returns a replay as a study sets it up, with its trace.
+pub(crate) fn set_up(trace: &str, options: &str) -> (Setup, Input) {
+    let words = ["--trace", trace].into_iter().chain(options.split_whitespace());
+    let matches = Command::Replay.parser().try_get_matches_from(words).unwrap();
+    let setup = Setup::new(Command::Replay, &matches, false).unwrap();
+    let input = setup.read().unwrap();
+    (setup, input)
+}
+
+pub(crate) fn number(measured: &Measured, name: &str) -> Option<f64> {
+    measured.numbers.iter().find(|number| number.name == name).map(|number| number.value)
+}
+
+#[test]
+fn a_study_of_a_log_shows_how_its_waits_compare_with_the_record() {
+    for site in logs(12) {
+        let (setup, input) =
+            set_up(&site.trace, "--queue fcfs --drain --warm-up 0s --pass-every 0s");
+        let measured = setup.run(&input, 1, None, &mut ()).unwrap();
+        for (name, expected) in [
+            ("recorded_wait_s", 57_760.0),
+            ("wait_over_recorded", 90.0 / 57_760.0),
+            ("wait_rank_correlation", 0.5),
+        ] {
+            assert_near(&json!(number(&measured, name)), expected, 1e-9);
+            let is_shown = |resamples| metrics_for(&input, resamples).iter().any(|it| it == name);
+            assert!(is_shown(false) && !is_shown(true), "{name}");
+        }
+        assert_eq!(number(&measured, "nodes_after_drain"), None);
     }
 }
 

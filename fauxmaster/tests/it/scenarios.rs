@@ -111,7 +111,7 @@ fn lost_work_and_starvation_worsen_the_slowdown() {
     let report =
         site.replay("--accounting limits --drain --after-eviction restart --jobs jobs.csv");
     assert_near(&report["bands"][0]["slowdown"]["p50"], 2.0, 0.016);
-    assert_near(&report["bands"][0]["goodput"], 500.0 / 900.0, 1e-9);
+    assert_near(&report["metrics"]["goodput"]["by_band"]["free"], 500.0 / 900.0, 1e-9);
     assert_eq!(site.column("jobs.csv", "bounded_slowdown"), "2.0 1.0");
     assert_eq!(site.column("jobs.csv", "lost_work"), "400.0 0.0");
     assert_eq!(site.column("jobs.csv", "preemptions"), "1 0");

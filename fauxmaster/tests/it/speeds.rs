@@ -190,7 +190,9 @@ fn a_resized_job_keeps_its_work_and_pauses_and_grows_only_into_room() {
     assert_eq!(report.metrics.value("resizes"), Some(2.0));
     let (report, tasks) = replay("m,1,3,0,t,");
     assert_eq!((tasks.len(), tasks[0].finish_time), (2, Some(330.0)));
-    assert!(report.warnings.iter().any(|it| it.contains("its new tasks do not all fit")));
+    assert!(
+        report.warnings.iter().any(|it| it.to_string().contains("its new tasks do not all fit"))
+    );
 }
 
 #[test]

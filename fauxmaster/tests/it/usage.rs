@@ -45,7 +45,11 @@ fn harm_is_exact_between_windows_under_any_accounting() {
             1e-12,
         );
         assert_near(metric(&report, "memory_shortage_share"), 3.0 / 10.0, 1e-12);
-        assert_eq!([&report["cpu_shortages"], &report["memory_shortages"]], [3, 3], "{options}");
+        assert_eq!(
+            ["cpu_shortages", "memory_shortages"].map(|key| metric(&report, key)),
+            [3.0, 3.0],
+            "{options}"
+        );
     }
     assert_eq!(
         metric(&site.replay(&format!("{USAGE} --policy kube-default")), "cpu_unserved"),
@@ -87,7 +91,7 @@ fn the_size_of_the_machines_does_not_change_what_a_divided_job_uses() {
         let report = site.replay(USAGE);
 
         assert_near(metric(&report, "cpu_unserved"), 4.0 / 20.0, 1e-12);
-        assert_eq!(report["memory_shortages"], 0, "{cluster}");
+        assert_eq!(metric(&report, "memory_shortages"), 0.0, "{cluster}");
     }
 }
 
@@ -143,7 +147,7 @@ fn a_traces_own_usage_is_measured_and_changes_neither_hash_nor_exit_code() {
     site.write("task_usage/part-0.csv", (0..4).map(row));
     let report = site.replay("--policy best-fit");
     assert_near(metric(&report, "cpu_unserved"), 0.375, 1e-9);
-    assert_eq!(report["memory_shortages"], 10);
+    assert_eq!(metric(&report, "memory_shortages"), 10.0);
     assert_eq!(report["trace_sha256"], without["trace_sha256"]);
 
     site.write("task_usage/part-0.csv", [row(0), row(1).replace("0.4", "x")]);

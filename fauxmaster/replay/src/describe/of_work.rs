@@ -11,17 +11,13 @@ use traces_model::kinship::Kinship;
 
 use super::{Description, Observed};
 use crate::options::Options;
-use crate::report::Unbalanced;
-use crate::{Stretches, Watch, replay_in_stretches};
+use crate::{Failure, Scenario, Stretches, Watch, replay_in_stretches};
 
 /// Describes work; `None` if nothing happens after the beginning.
 ///
 /// # Errors
-/// If tasks were lost or counted twice, which would be an error of this program.
-pub fn describe(
-    work: &mut dyn Stretches,
-    policy: Policy,
-) -> Result<Option<Description>, Unbalanced> {
+/// As [`crate::replay`].
+pub fn describe(work: &mut dyn Stretches, policy: Policy) -> Result<Option<Description>, Failure> {
     let options = Options {
         is_unlimited: true,
         pass_every_us: 0,
@@ -30,7 +26,7 @@ pub fn describe(
         ..Options::new(policy, Accounting::Limits)
     };
     let mut describer = Describer::default();
-    replay_in_stretches(work, &options, &mut describer, None)?;
+    replay_in_stretches(work, &options, &Scenario::default(), &mut describer, None)?;
     let Describer { observed, kinship, began_us, .. } = describer;
     let description = observed.describe(&kinship).map(|of| {
         // Back to the trace's own clock.

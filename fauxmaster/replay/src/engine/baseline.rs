@@ -14,8 +14,7 @@ use super::stretches::{Replay, Stretches};
 use crate::failure::Failure;
 pub use crate::metrics::collectors::efficiency::{Autoscaled, Efficiency};
 use crate::options::Options;
-use crate::replayed::Replayed;
-use crate::report::{Report, Unbalanced};
+use crate::report::Report;
 use crate::scenario::Scenario;
 use crate::usage::WINDOW_US;
 use crate::{Paused, Watch};
@@ -64,8 +63,9 @@ impl Autoscaling {
     }
 }
 
-/// Replays two copies of the same work, one under [`Options::autoscaling`] and one as submitted. The observer sees
-/// the first, and none of its pauses. Both cover the same time if the observer ends them.
+/// Replays two copies of the same work, one under [`Options::autoscaling`] and one as submitted, from the beginning or from
+/// a pause. The observer sees the first. With `pauses` it also gets the pauses, each with the [baseline](Paused::baseline) in
+/// it. Both copies cover the same time if the observer ends them.
 ///
 /// # Errors
 /// As [`crate::replay`].
@@ -73,51 +73,20 @@ impl Autoscaling {
 /// # Panics
 /// If the work has no stretch, or the copies differ.
 pub fn replay_autoscaled(
-    copies: [&mut dyn Stretches; 2],
-    options: &Options,
-    watch: &mut dyn Watch,
-) -> Result<Report, Unbalanced> {
-    replay_autoscaled_scenario(copies, options, Scenario::default(), watch)
-}
-
-/// Does the same as [`replay_autoscaled`] in any scenario.
-///
-/// # Errors
-/// As [`crate::replay`].
-///
-/// # Panics
-/// As [`replay_autoscaled`].
-pub fn replay_autoscaled_scenario(
-    copies: [&mut dyn Stretches; 2],
-    options: &Options,
-    scenario: Scenario,
-    watch: &mut dyn Watch,
-) -> Result<Report, Unbalanced> {
-    replay_with_baseline(copies, options, &scenario, watch, false, None)
-        .map(|replayed| replayed.report)
-        .or_else(Failure::into_partial_report)
-}
-
-/// Does the same from the beginning or from a pause. With `pauses` the observer gets these, each with the
-/// [baseline](Paused::baseline) in it.
-///
-/// # Errors
-/// As [`crate::replay`].
-pub fn replay_with_baseline(
     [first, second]: [&mut dyn Stretches; 2],
     options: &Options,
     scenario: &Scenario,
     watch: &mut dyn Watch,
     pauses: bool,
     mut paused: Option<Paused>,
-) -> Result<Replayed, Failure> {
+) -> Result<Report, Failure> {
     let with = |rules| Options { autoscaling: Some(rules), ..options.clone() };
     let options = [options.autoscaling.unwrap_or_default(), Autoscaling::default()].map(with);
     let mut latest = paused.as_mut().and_then(|it| it.baseline.take());
     let mut plain = Replay::new(second, &options[1], scenario, latest.as_deref().cloned());
     let mut scaled = Replay::new(first, &options[0], scenario, paused);
     let mut baseline = None;
-    let (mut replayed, efficiency) = loop {
+    let (mut report, efficiency) = loop {
         if let Some(ended) = scaled.go_on(None, watch)? {
             break ended;
         }
@@ -140,8 +109,8 @@ pub fn replay_with_baseline(
             None => baseline = plain.go_on(end_us, &mut follower)?,
         }
     };
-    replayed.report.autoscaling = Some(Autoscaled::of([as_submitted, efficiency]));
-    Ok(replayed)
+    report.autoscaling = Some(Autoscaled::of([as_submitted, efficiency]));
+    Ok(report)
 }
 
 /// Tells an observer of the baseline as much as its policy needs.

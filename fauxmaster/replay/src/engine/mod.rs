@@ -3,12 +3,12 @@
 //!
 //! - `drain`: when a replay that runs on after its trace is over.
 //! - `stretches`: the public functions, which run one engine per stretch of a history. `baseline`: the two replays of autoscaling.
-//! - `paused`: the state between two stretches. `released`: that state as earlier versions stored it.
+//! - `paused`: the state between two stretches. `stored`: that state as earlier versions stored it.
 
 pub mod baseline;
 mod drain;
 pub(crate) mod paused;
-mod released;
+mod stored;
 pub mod stretches;
 
 use std::ops::ControlFlow;
@@ -24,7 +24,7 @@ use crate::kernel::agenda::{Item, Moment, Timer, Turn};
 use crate::kernel::view::View;
 use crate::kernel::{Kernel, Setup};
 use crate::records::seconds;
-use crate::replayed::Replayed;
+use crate::report::Report;
 use crate::watch::Watch;
 
 /// Why the engine has stopped.
@@ -206,11 +206,11 @@ impl<'a, 'w> Engine<'a, 'w> {
     }
 
     /// Ends the replay, and returns its report.
-    fn finish(mut self) -> Result<Replayed, Failure> {
-        let Replayed { report, warnings: of_kernel } = self.kernel.finish()?;
+    fn finish(mut self) -> Result<Report, Failure> {
+        let mut report = self.kernel.finish()?;
         let of_controllers =
             self.controllers.iter().flat_map(|controller| controller.warnings(&self.kernel));
-        let mut report = Replayed::new(report, of_controllers.chain(of_kernel).collect());
+        report.warnings.splice(..0, of_controllers);
 
         let mut failure = self.kernel.violation().map(str::to_owned).or(self.failure);
         if let Some(Refused { count, first, .. }) = self.mistakes {
@@ -218,11 +218,11 @@ impl<'a, 'w> Engine<'a, 'w> {
             if self.kernel.setup().scenario.checks_invariants {
                 failure.get_or_insert(warning.to_string());
             } else {
-                report.warn(warning);
+                report.warnings.push(warning);
             }
         }
         match failure {
-            Some(message) => Err(Failure::Stopped { message, report: Box::new(report) }),
+            Some(message) => Err(Failure::Stopped(message)),
             None => Ok(report),
         }
     }

@@ -4,7 +4,7 @@ use cell::{Bytes, MilliCpu};
 use serde::{Deserialize, Serialize};
 use traces_model::history::{History, TaskNumber};
 
-use super::released::StoredPaused;
+use super::stored::StoredPaused;
 use crate::controllers::{self, Refused};
 use crate::kernel::saved::{SavedKernel, SavedTask};
 use crate::kernel::tasks::Phase;
@@ -31,7 +31,7 @@ impl Paused {
         self.kernel.now_us
     }
 
-    /// Returns the latest pause of the replay as submitted, if this is one of an autoscaled replay. This is unstable.
+    /// Returns the latest pause of the replay as submitted, if this is one of an autoscaled replay.
     #[must_use]
     pub fn baseline(&self) -> Option<&Self> {
         self.baseline.as_deref()
@@ -45,7 +45,7 @@ impl Paused {
     }
 
     /// Returns the tasks of the last stretch's history that later stretches must have: those that are alive or awaited, and
-    /// those of jobs that are not closed. This is unstable.
+    /// those of jobs that are not closed.
     #[must_use]
     pub fn needed(&self, history: &History) -> Vec<TaskNumber> {
         let blocked = self
@@ -66,7 +66,7 @@ impl Paused {
             .collect()
     }
 
-    /// Returns [`Stretches::groups`](crate::Stretches::groups) at the end of the stretch. This is unstable.
+    /// Returns [`Stretches::groups`](crate::Stretches::groups) at the end of the stretch.
     #[must_use]
     pub fn groups(&self) -> &[[u64; 2]] {
         &self.groups

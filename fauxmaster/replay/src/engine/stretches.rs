@@ -12,8 +12,7 @@ use crate::kernel::{Kernel, Setup};
 use crate::metrics::collectors::efficiency::Efficiency;
 use crate::metrics::packing::LargeTask;
 use crate::options::Options;
-use crate::replayed::Replayed;
-use crate::report::{Report, Unbalanced};
+use crate::report::Report;
 use crate::scenario::Scenario;
 use crate::watch::Watch;
 
@@ -90,19 +89,18 @@ impl Stretches for Whole<'_> {
 
 /// Replays a history under a policy.
 ///
-/// A replay that makes no progress ends there, and the first warning of its report names the cause.
-///
 /// # Errors
-/// If tasks were lost or counted twice, which would be an error of this program.
+/// If the replay loses tasks, makes no progress or breaks an invariant.
 pub fn replay(
     history: &History,
     options: &Options,
     watch: &mut dyn Watch,
-) -> Result<Report, Unbalanced> {
-    replay_in_stretches(&mut Whole { history, pause_every_us: None }, options, watch, None)
+) -> Result<Report, Failure> {
+    let mut whole = Whole { history, pause_every_us: None };
+    replay_in_stretches(&mut whole, options, &Scenario::default(), watch, None)
 }
 
-/// Replays a history that comes in stretches, from the beginning or from a pause.
+/// Replays a history that comes in stretches, in any scenario, from the beginning or from a pause.
 ///
 /// # Errors
 /// As [`replay`].
@@ -112,45 +110,10 @@ pub fn replay(
 pub fn replay_in_stretches(
     stretches: &mut dyn Stretches,
     options: &Options,
-    watch: &mut dyn Watch,
-    paused: Option<Paused>,
-) -> Result<Report, Unbalanced> {
-    replay_scenario(stretches, options, Scenario::default(), watch, paused)
-}
-
-/// Does the same as [`replay_in_stretches`] in any scenario.
-///
-/// # Errors
-/// As [`replay`].
-///
-/// # Panics
-/// As [`replay_in_stretches`].
-pub fn replay_scenario(
-    stretches: &mut dyn Stretches,
-    options: &Options,
-    scenario: Scenario,
-    watch: &mut dyn Watch,
-    paused: Option<Paused>,
-) -> Result<Report, Unbalanced> {
-    try_replay(stretches, options, &scenario, watch, paused)
-        .map(|replayed| replayed.report)
-        .or_else(Failure::into_partial_report)
-}
-
-/// Does the same as [`replay_scenario`], but returns an error for a replay that had to be stopped.
-///
-/// # Errors
-/// If the replay loses tasks, makes no progress or breaks an invariant.
-///
-/// # Panics
-/// As [`replay_in_stretches`].
-pub fn try_replay(
-    stretches: &mut dyn Stretches,
-    options: &Options,
     scenario: &Scenario,
     watch: &mut dyn Watch,
     paused: Option<Paused>,
-) -> Result<Replayed, Failure> {
+) -> Result<Report, Failure> {
     assert!(options.autoscaling.is_none(), "autoscaling needs `replay_autoscaled`");
     let mut replay = Replay::new(stretches, options, scenario, paused);
     loop {
@@ -187,7 +150,7 @@ impl<'s> Replay<'s> {
         &mut self,
         end_us: Option<u64>,
         watch: &mut dyn Watch,
-    ) -> Result<Option<(Replayed, Efficiency)>, Failure> {
+    ) -> Result<Option<(Report, Efficiency)>, Failure> {
         let large_request = self.stretches.large_request();
         let KnownStretch { stretch, has_all_arrivals, failure } =
             self.stretches.next_known(self.paused.as_mut()).expect("the history goes on");
@@ -228,8 +191,9 @@ impl<'s> Replay<'s> {
             if end == End::Replay || end == End::Stretch && until_us >= original.end_us.min(end_us)
             {
                 let windows = engine.kernel.collectors().efficiency.clone();
+                let evictions = engine.kernel.collectors().evictions.clone();
                 let report = engine.finish()?;
-                let efficiency = windows.efficiency(&report);
+                let efficiency = windows.efficiency(&report, &evictions);
                 return Ok(Some((report, efficiency)));
             }
             watchdog = Some(engine.kernel.watchdog().clone());

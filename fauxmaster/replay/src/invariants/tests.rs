@@ -167,8 +167,6 @@ fn a_drain_ends_neither_early_nor_late() {
 #[test]
 fn a_bound_is_not_above_its_result() {
     let fixture = Fixture::new(TWO_RACKS, "submit,duration,cpu 0,9,1");
-    let metrics = r#"{"cost": {"value": 1, "lower_bound": false},
-        "cost_lower_bound": {"value": 2, "lower_bound": false}}"#;
-    let metrics = serde_json::from_str(metrics).unwrap();
+    let metrics = crate::metrics::Metrics::of_cell(&[("cost", 1.0), ("cost_lower_bound", 2.0)]);
     Script::new(&fixture, 0).tell(Event::Reported(&metrics)).is_broken("`cost_lower_bound` is 2");
 }

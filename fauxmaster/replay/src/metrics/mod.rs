@@ -18,7 +18,7 @@ mod summary;
 use std::collections::BTreeMap;
 
 use cell::Band;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 
 pub use self::collectors::METRICS;
 use self::collectors::jobs::Observe;
@@ -56,7 +56,7 @@ enum Scope {
 }
 
 impl Metric {
-    /// Whether an idle cell moves the metric, so that it depends on when the replay ends. This is unstable.
+    /// Whether an idle cell moves the metric, so that it depends on when the replay ends.
     #[must_use]
     pub fn is_average_over_time(&self) -> bool {
         collectors::AVERAGES_OVER_TIME.iter().any(|keys| keys.contains(&self.key))
@@ -91,8 +91,7 @@ pub enum Unit {
 }
 
 /// The value of a metric in one replay. `None` stands for "does not apply".
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(bound(deserialize = "'de: 'static"))]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Value {
     /// One number for the cell.
@@ -105,8 +104,6 @@ pub enum Value {
     /// A number for the cell, and one for each band that has tasks.
     Bands {
         /// Of all bands together.
-        // Required, which tells this from a distribution without jobs.
-        #[serde(deserialize_with = "Option::deserialize")]
         value: Option<f64>,
         /// Of each.
         by_band: BTreeMap<Band, Option<f64>>,
@@ -138,17 +135,16 @@ pub enum Value {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Metrics(Vec<Option<Whole>>);
 
-/// A value, with the groups for which the released [`Value`] has no field.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(bound(deserialize = "'de: 'static"))]
+/// A value, with what follows from its metric's [`Scope`].
+#[derive(Clone, Debug, PartialEq, Serialize)]
 struct Whole {
     #[serde(flatten)]
     value: Value,
     /// Of a distribution over jobs, by [`WIDTHS`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     by_width: Option<BTreeMap<&'static str, Summary>>,
     /// The bands whose values are only lower bounds. If there are any, so is the value of all bands.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     censored_bands: Vec<Band>,
 }
 
@@ -203,8 +199,21 @@ impl Metrics {
         };
         let mut all = Self(METRICS.iter().map(whole).collect());
         let absent = collectors::absent(source);
-        all.retain(|key| absent.iter().all(|it| it.key != key));
+        for (metric, whole) in METRICS.iter().zip(&mut all.0) {
+            whole.take_if(|_| absent.iter().any(|other| other.key == metric.key));
+        }
         all
+    }
+
+    /// Returns metrics with these numbers for the whole cell.
+    #[cfg(test)]
+    pub(crate) fn of_cell(numbers: &[(&str, f64)]) -> Self {
+        let whole = |metric: &Metric| {
+            let &(_, number) = numbers.iter().find(|(key, _)| *key == metric.key)?;
+            let value = Value::Cell { value: Some(number), lower_bound: false };
+            Some(Whole { value, by_width: None, censored_bands: Vec::new() })
+        };
+        Self(METRICS.iter().map(whole).collect())
     }
 
     /// Replaces the averages over time with those of an earlier moment of the replay.
@@ -220,19 +229,6 @@ impl Metrics {
         METRICS.iter().zip(&self.0).filter_map(|(metric, value)| Some((metric, value.as_ref()?)))
     }
 
-    /// Drops the metrics with other keys, to repeat the files of a version that lacked them. This is unstable.
-    pub fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
-        METRICS
-            .iter()
-            .zip(&mut self.0)
-            .for_each(|(metric, it)| drop(it.take_if(|_| !is_kept(metric.key))));
-    }
-
-    /// Does the same with the groups by width.
-    pub fn drop_widths(&mut self) {
-        self.0.iter_mut().flatten().for_each(|it| it.by_width = None);
-    }
-
     /// Returns the number of the whole cell, or the mean over all jobs.
     #[must_use]
     pub fn value(&self, key: &str) -> Option<f64> {
@@ -241,6 +237,15 @@ impl Metrics {
             | Value::Bands { value, .. }
             | Value::Classes { value, .. } => *value,
             Value::Jobs { all, .. } => all.mean,
+        }
+    }
+
+    /// Returns the number of one band, for a metric that has one number per band.
+    #[must_use]
+    pub fn of_band(&self, key: &str, band: Band) -> Option<f64> {
+        match &self.iter().find(|(metric, _)| metric.key == key)?.1.value {
+            Value::Bands { by_band, .. } => *by_band.get(&band)?,
+            Value::Cell { .. } | Value::Classes { .. } | Value::Jobs { .. } => None,
         }
     }
 
@@ -302,12 +307,5 @@ impl Metrics {
 impl Serialize for Metrics {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.iter().map(|(metric, value)| (metric.key, value)))
-    }
-}
-
-impl<'de: 'static> Deserialize<'de> for Metrics {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut all = BTreeMap::<String, Whole>::deserialize(deserializer)?;
-        Ok(Self(METRICS.iter().map(|metric| all.remove(metric.key)).collect()))
     }
 }

@@ -118,7 +118,7 @@ impl Terms {
     }
 }
 
-/// How well a cell is packed at one moment, outside a replay. This is unstable.
+/// How well a cell is packed at one moment, outside a replay.
 #[derive(Clone, Debug)]
 pub struct PackedCell {
     /// The shares of the whole cell.

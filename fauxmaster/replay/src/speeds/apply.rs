@@ -24,15 +24,7 @@ impl Speeds {
     ///
     /// # Errors
     /// If the table says nothing about any job, or about one whose work is in steps.
-    pub fn apply(&self, history: &mut History) -> Result<Vec<String>, SpeedError> {
-        self.apply_to(history).map(|warnings| warnings::texts(&warnings))
-    }
-
-    /// Does the same as [`Speeds::apply`], and returns the warnings as values. This is unstable.
-    ///
-    /// # Errors
-    /// As [`Speeds::apply`].
-    pub fn apply_to(&self, history: &mut History) -> Result<Vec<Warning>, SpeedError> {
+    pub fn apply(&self, history: &mut History) -> Result<Vec<Warning>, SpeedError> {
         let classes = Classes::new(history, Some(self));
         let mut warnings = self.compare_names(history, &classes)?;
         warnings.extend(self.doubt_about_scale(history, &classes));
@@ -44,7 +36,7 @@ impl Speeds {
     }
 
     /// Takes each job's duration as its run time on a machine type, which the cell need not have. Call it before
-    /// [`Speeds::apply`]. This is unstable.
+    /// [`Speeds::apply`].
     ///
     /// # Errors
     /// If the work is in steps, or a kind with speeds has none on that type.

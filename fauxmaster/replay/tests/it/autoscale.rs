@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use replay::synthetic::Synthetic;
 use replay::{
-    Autoscaled, Autoscaling, LimitsRule, Options, Point, Report, ScaleRule, Watch, Whole,
+    Autoscaled, Autoscaling, LimitsRule, Options, Point, Report, ScaleRule, Scenario, Watch, Whole,
     replay_autoscaled,
 };
 use scheduler::{Accounting, Policy};
@@ -54,7 +54,8 @@ fn options(policy: &str, rules: Autoscaling) -> Options {
 
 fn run(history: &History, options: &Options, watch: &mut dyn Watch) -> Report {
     let [mut first, mut second] = [Whole { history, pause_every_us: None }; 2];
-    replay_autoscaled([&mut first, &mut second], options, watch).unwrap()
+    replay_autoscaled([&mut first, &mut second], options, &Scenario::default(), watch, false, None)
+        .unwrap()
 }
 
 fn figures(history: &History, rules: Autoscaling) -> Autoscaled {
@@ -171,6 +172,8 @@ proptest! {
             ..options(policy, Autoscaling { scale: Some(scale), limits: Some(limits) })
         };
         let work = || Synthetic::new(history.clone(), &"0.3".parse().unwrap());
-        prop_assert!(replay_autoscaled([&mut work(), &mut work()], &options, &mut ()).is_ok());
+        let scenario = Scenario::default();
+        let report = replay_autoscaled([&mut work(), &mut work()], &options, &scenario, &mut (), false, None);
+        prop_assert!(report.is_ok());
     }
 }

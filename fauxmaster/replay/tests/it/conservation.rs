@@ -305,7 +305,7 @@ proptest! {
         // Losing a task would be an error.
         let report = replay(&history, &options, &mut ()).unwrap();
         prop_assert_eq!(&report, &replay(&history, &options, &mut ()).unwrap());
-        prop_assert!(report.memory_shortages.is_some());
+        prop_assert!(report.metrics.value("memory_shortages").is_some());
     }
 }
 
@@ -336,9 +336,9 @@ fn the_trace_s_own_table_of_usage_is_read() {
         let policy = Policy::by_name("best-fit").unwrap();
         let options =
             Options { reclaim, warm_up_us: 0, ..Options::new(policy, Accounting::Recorded) };
-        replay(&history, &options, &mut ()).unwrap().memory_shortages
+        replay(&history, &options, &mut ()).unwrap().metrics.value("memory_shortages")
     };
-    assert_eq!((shortages(true), shortages(false)), (Some(1), Some(0)));
+    assert_eq!((shortages(true), shortages(false)), (Some(1.0), Some(0.0)));
 }
 
 /// Returns a number from 0 to 9 for each task, which changes with the time.
@@ -400,9 +400,7 @@ fn a_timer_keeps_to_disruption_budgets() {
         &mut (),
     )
     .unwrap();
-    assert_eq!(report.migrations, Some(2));
-    assert!(
-        report.warnings[0].contains("conservation.rs, line")
-            && report.warnings[0].contains("disruption budget")
-    );
+    assert_eq!(report.metrics.value("migrations"), Some(2.0));
+    let warning = report.warnings[0].to_string();
+    assert!(warning.contains("conservation.rs, line") && warning.contains("disruption budget"));
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use cell::live::estimate::Estimator;
 use proptest::prelude::*;
 use proptest::sample::select;
-use replay::engine::baseline::replay_with_baseline;
 use replay::{
     AfterEviction, Autoscaling, DecisionTime, LimitsRule, Options, Paused, Report, ScaleRule,
     Scenario, Schedulers, Start, Watch, Whole,
@@ -44,10 +43,8 @@ fn check(history: &History, (options, scenario): &(Options, Scenario), every_us:
         let ([mut work, mut copy], mut log) =
             ([Whole { history, pause_every_us }; 2], Log::default());
         let report = match options.autoscaling {
-            None => replay::engine::stretches::try_replay(
-                &mut work, options, scenario, &mut log, paused,
-            ),
-            Some(_) => replay_with_baseline(
+            None => replay::replay_in_stretches(&mut work, options, scenario, &mut log, paused),
+            Some(_) => replay::replay_autoscaled(
                 [&mut work, &mut copy],
                 options,
                 scenario,
@@ -56,7 +53,7 @@ fn check(history: &History, (options, scenario): &(Options, Scenario), every_us:
                 paused,
             ),
         };
-        (report.unwrap().report, log)
+        (report.unwrap(), log)
     };
     let same = |ours: &[String], theirs: &[String]| {
         ours.iter().zip(theirs).for_each(|(ours, theirs)| assert_eq!(ours, theirs));
@@ -219,7 +216,7 @@ proptest! {
         let events_under = |speed| {
             let mut log = Log::default();
             let mut whole = Whole { history: &history, pause_every_us: None };
-            replay::engine::stretches::try_replay(&mut whole, &Options { speed, ..options.clone() }, &scenario, &mut log, None).unwrap();
+            replay::replay_in_stretches(&mut whole, &Options { speed, ..options.clone() }, &scenario, &mut log, None).unwrap();
             log.events
         };
         let plain = Speed { equivalence: false, cache: false, index: false };

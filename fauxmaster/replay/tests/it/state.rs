@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use proptest::prelude::*;
-use replay::{Options, Watch, Whole, replay_in_stretches};
+use replay::{Options, Scenario, Watch, Whole, replay_in_stretches};
 use scheduler::own::{EventKind, Hooks};
 use scheduler::{Accounting, Policy};
 use traces::events::{Happened, TaskEventKind};
@@ -58,7 +58,7 @@ proptest! {
         let options = Options::new(policy, Accounting::Limits);
         let [first, second] = [(); 2].map(|()| {
             let (mut work, mut seen) = (Whole { history: &history, pause_every_us }, Events::default());
-            let report = replay_in_stretches(&mut work, &options, &mut seen, None).unwrap();
+            let report = replay_in_stretches(&mut work, &options, &Scenario::default(), &mut seen, None).unwrap();
             assert_eq!(std::mem::take(&mut heard.lock().unwrap().0), seen.0);
             (report, seen.0)
         });

@@ -3,7 +3,8 @@
 use proptest::prelude::*;
 use replay::synthetic::{Spec, Synthetic};
 use replay::{
-    Options, Paused, Report, Stretches, Watch, Whole, describe, replay, replay_in_stretches,
+    Options, Paused, Report, Scenario, Stretches, Watch, Whole, describe, replay,
+    replay_in_stretches,
 };
 use scheduler::{Accounting, Policy};
 use traces::ReadOptions;
@@ -35,12 +36,16 @@ fn options(policy: &str) -> Options {
 /// pause.
 fn goes_on<S: Stretches>(mut at: impl FnMut(Option<&Paused>) -> S, options: &Options) -> Report {
     let mut pauses = Pauses::default();
-    let report = replay_in_stretches(&mut at(None), options, &mut pauses, None).unwrap();
+    let report =
+        replay_in_stretches(&mut at(None), options, &Scenario::default(), &mut pauses, None)
+            .unwrap();
     let last = pauses.0.len().saturating_sub(1);
     for text in [pauses.0.first(), pauses.0.get(last)].into_iter().flatten() {
         let paused: Paused = serde_json::from_str(text).unwrap();
         let mut work = at(Some(&paused));
-        let again = replay_in_stretches(&mut work, options, &mut (), Some(paused)).unwrap();
+        let again =
+            replay_in_stretches(&mut work, options, &Scenario::default(), &mut (), Some(paused))
+                .unwrap();
         assert_eq!(again, report);
     }
     report

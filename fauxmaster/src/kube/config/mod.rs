@@ -310,10 +310,9 @@ fn read_profile(given: schema::Profile, mut profile: Profile) -> Read<NamedProfi
     Ok(NamedProfile { scheduler_name, profile })
 }
 
-/// Does the same as [`policy_by_name`], for the released errors that hold an `UnknownPolicy`.
-///
-/// # Errors
-/// As that does.
-pub fn find_policy(name: &str) -> Result<Policy, scheduler::UnknownPolicy> {
-    policy_by_name(name).map_err(|error| scheduler::UnknownPolicy::because(format!("{error:#}")))
+/// Whether a name is an alias of a Kubernetes policy. Stored checkpoints, exports and cells have such names, so they work, but
+/// no list shows them.
+#[must_use]
+pub fn is_alias(name: &str) -> bool {
+    ["kube-default", "kube-default-all-nodes", "kube-most-allocated"].contains(&name)
 }

@@ -103,14 +103,6 @@ impl RealScheduler {
         Self::named(&args.policy, args.sample, false)
     }
 
-    /// Does the same for a replay, which needs v1.33 or later.
-    ///
-    /// # Errors
-    /// As [`RealScheduler::for_packing`].
-    pub fn for_replay(args: &PolicyArgs) -> anyhow::Result<Option<Self>> {
-        Self::named(&args.policy, args.sample, true)
-    }
-
     pub(crate) fn named(
         name: &str,
         sample: Option<u32>,

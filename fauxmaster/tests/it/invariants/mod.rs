@@ -132,16 +132,16 @@ impl Case {
         };
         let options = match run.prepare(&mut work, options) {
             Ok(options) => options,
-            Err(error) if error.is::<replay::failure::Failure>() => return Err(error),
+            Err(error) if error.is::<replay::Failure>() => return Err(error),
             Err(_) => return Ok(false),
         };
 
         let mut tables = Tables::default();
-        let report = work.try_replay(&options, &mut tables, false, None)?;
+        let report = work.replay(&options, &mut tables, false, None)?;
         tables.check_metrics(&report, &work.recording, &run)?;
 
         let mut with_pauses = Tables::default();
-        let paused_report = work.try_replay(&options, &mut with_pauses, true, None)?;
+        let paused_report = work.replay(&options, &mut with_pauses, true, None)?;
         ensure!(with_pauses.has_same_rows(&tables), "hourly pauses change the result");
         for key in [
             "cpu_unserved",

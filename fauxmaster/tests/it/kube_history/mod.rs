@@ -1,6 +1,7 @@
 //! Replays of recorded Kubernetes clusters. `python/tests/test_record.py` has the recorder on a real control plane.
 
 mod autoscalers;
+mod final_drain;
 mod incidents;
 mod reading;
 mod rules;

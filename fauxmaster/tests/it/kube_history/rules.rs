@@ -210,15 +210,9 @@ fn pauses_change_nothing() {
             let metrics = |pause_every_us| {
                 let whole = &mut replay::Whole { history: &history, pause_every_us };
                 json!(
-                    replay::engine::stretches::try_replay(
-                        whole,
-                        &options,
-                        &scenario,
-                        &mut (),
-                        None
-                    )
-                    .unwrap()
-                    .metrics
+                    replay::replay_in_stretches(whole, &options, &scenario, &mut (), None)
+                        .unwrap()
+                        .metrics
                 )
             };
             assert_eq!(metrics(None), metrics(Some(37_000_000)), "{policy}, seed {seed}");

@@ -72,19 +72,20 @@ fn replay(
     hooks: Option<u64>,
     paused: Option<&str>,
 ) -> anyhow::Result<Log> {
-    resample.map(|seed| work.try_draw_jobs(seed)).transpose()?;
+    resample.map(|seed| work.draw_jobs(seed)).transpose()?;
     let memory = hooked::Memory::default();
     let custom = hooks.map(|seed| hooked::policy(seed, &memory));
     let options = run.prepare(&mut work, run.options(custom)?)?;
     if !work.recording.gangs {
-        let by_replay = offered_load::measure(work.stretches(false, None).as_mut(), &options)?;
+        let by_replay =
+            offered_load::measure(work.stretches(false, None).as_mut(), &options, &mut ())?;
         assert_eq!(work.offered_load(&options)?, by_replay);
     }
     let (mut log, paused) =
         (Log::default(), paused.map(|text| serde_json::from_str(text).unwrap()));
-    let replayed = work.try_replay(&options, &mut log, false, paused)?;
+    let report = work.replay(&options, &mut log, false, paused)?;
     log.lines.splice(..0, memory.calls());
-    log.lines.extend(serde_json::to_string_pretty(&replayed.report)?.lines().map(str::to_owned));
+    log.lines.extend(serde_json::to_string_pretty(&report)?.lines().map(str::to_owned));
     log.lines.push(format!("{:?} {:?}", work.recording.doctor, work.recording.cell.users));
     Ok(log)
 }
@@ -199,7 +200,7 @@ fn a_replay_holds_only_the_tasks_of_its_present() {
 
     let options = run.prepare(&mut work, run.options(None).unwrap()).unwrap();
     let mut log = Log::default();
-    let report = work.try_replay(&options, &mut log, false, None).unwrap().report;
+    let report = work.replay(&options, &mut log, false, None).unwrap();
     assert_eq!(report.tasks.begun, 70_000);
     assert!(log.most_tasks < 9000, "{}", log.most_tasks);
 }

@@ -12,13 +12,12 @@ use crate::metrics::{Metrics, Source};
 use crate::offered_load::OfferedLoad;
 use crate::options::AfterEviction;
 use crate::records::seconds;
-use crate::replayed::Replayed;
 use crate::report::{self, Allocation, Report, TaskCounts, Unbalanced, ratio};
 use crate::scenario::Scenario;
 
 impl Kernel<'_, '_> {
     /// Checks that no task was lost, censors what has not ended, and returns the report.
-    pub(crate) fn finish(&mut self) -> Result<Replayed, Unbalanced> {
+    pub(crate) fn finish(&mut self) -> Result<Report, Unbalanced> {
         self.session.flush_events();
         self.read_usage();
         if self.record.points.last().is_none_or(|point| point.time_us < self.now_us) {
@@ -33,9 +32,9 @@ impl Kernel<'_, '_> {
 
         let mut report = make_report(self, tasks);
         report.samples = std::mem::take(&mut self.record.points);
-        let warnings = warnings(self, &report);
+        report.warnings = warnings(self, &report);
         self.emit(Event::Reported(&report.metrics));
-        Ok(Replayed::new(report, warnings))
+        Ok(report)
     }
 }
 
@@ -80,11 +79,6 @@ fn source_of_metrics<'k>(kernel: &'k Kernel<'_, '_>) -> Source<'k> {
 }
 
 /// Returns the report without its samples and warnings.
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "metrics that are counts"
-)]
 fn make_report(kernel: &Kernel<'_, '_>, tasks: TaskCounts) -> Report {
     let Setup { history, options, scenario, .. } = &kernel.setup;
     let collectors = &kernel.record.collectors;
@@ -99,9 +93,7 @@ fn make_report(kernel: &Kernel<'_, '_>, tasks: TaskCounts) -> Report {
             ..source
         });
     }
-    let count = |key| metrics.value(key).map(|value| value as u64);
     let share = |key| metrics.value(key).unwrap_or(0.0);
-    let allocation = Pair { cpu: share("cpu_allocation"), memory: share("memory_allocation") };
     let charged = charged_shares(collectors);
     let placed_milli_cpu_us = collectors.allocation.placed_milli_cpu_us.0.iter().sum();
     let ran_milli_cpu_us = collectors.allocation.ran.0.iter().map(|band| band.milli_cpu_us).sum();
@@ -139,19 +131,16 @@ fn make_report(kernel: &Kernel<'_, '_>, tasks: TaskCounts) -> Report {
             AfterEviction::Continue => "continue",
             AfterEviction::Restart => "restart",
         },
-        allocation,
-        allocation_by_resource: Allocation {
-            pair: allocation,
+        allocation: Allocation {
+            cpu: share("cpu_allocation"),
+            memory: share("memory_allocation"),
             gpu: metrics.value("gpu_allocation"),
         },
         charged,
         job_slowdowns: collectors.jobs.outcomes.iter().map(|job| job.slowdown()).collect(),
         schedule: collectors.jobs.schedule(),
         placed_by_policy: ratio(placed_milli_cpu_us, ran_milli_cpu_us),
-        bands: report::bands(&source, history),
-        memory_shortages: count("memory_shortages"),
-        cpu_shortages: count("cpu_shortages"),
-        migrations: count("migrations"),
+        bands: report::bands(&source),
         autoscaling: None,
         samples: Vec::new(),
         metrics,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use traces_model::sample::Pair;
 
+use super::evictions::{Counts, Evictions};
 use super::{Clock, Collector, Event};
 use crate::report::{Report, ratio};
 
@@ -108,7 +109,7 @@ impl Collector for Windows {
 }
 
 impl Windows {
-    pub(crate) fn efficiency(&self, report: &Report) -> Efficiency {
+    pub(crate) fn efficiency(&self, report: &Report, evictions: &Evictions) -> Efficiency {
         let mean = |sum: u64| f64::from_bits(sum) / f64::from(self.window_count.max(1));
         let slack = |resource: usize| {
             ratio(self.limits[resource] - self.used[resource], self.limits[resource])
@@ -125,9 +126,7 @@ impl Windows {
             machines_by: Pair { cpu: mean(self.machines[0]), memory: mean(self.machines[1]) },
             machines: mean(self.machines[2]),
             task_hours_pending: bands().fold(0.0, |sum, band| sum + band.task_hours_pending),
-            evictions: bands()
-                .map(|band| band.preempted + band.machine_removed + band.out_of_room)
-                .sum(),
+            evictions: evictions.0.0.iter().map(Counts::evicted).sum(),
         }
     }
 }

@@ -33,7 +33,9 @@ impl Collector for Record {
             unit: Unit::Number,
             negligible: 0.05,
             definition: "The mean job wait in the replay divided by the mean job wait that the log \
-                records, over the jobs that have both waits.",
+                records, over the jobs that have both waits. A factor of at most 1.25 either way is \
+                a close match, and one of at most 2.5 a rough match, if `wait_rank_correlation` \
+                agrees.",
             scope: Scope::Cell,
             compute: |of| {
                 let (_, [replayed, recorded], lower_bound) = sums(of);
@@ -47,7 +49,9 @@ impl Collector for Record {
             negligible: 0.05,
             definition: "The rank correlation (Spearman's ρ) between replayed and recorded waits, \
                 over the jobs that have both. It is 1 if both put the jobs in the same order, and \
-                0 if the orders are unrelated.",
+                0 if the orders are unrelated. A close match needs at least 0.75, and a rough match \
+                0.5. Neither metric says much about a log with fewer than 100 started jobs or a \
+                mean wait below 30 s.",
             scope: Scope::Cell,
             compute: |of| cell(rank_correlation(&pairs(of).map(|it| it.0).collect::<Vec<_>>())),
         },

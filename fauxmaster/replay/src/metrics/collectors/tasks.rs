@@ -36,7 +36,7 @@ pub(crate) struct Counts {
 }
 
 /// Returns the CPU time of finished acts, and all of which the outcome is known.
-pub(crate) fn goodput(all: &Collectors, band: Band) -> (u128, u128) {
+fn goodput(all: &Collectors, band: Band) -> (u128, u128) {
     let Counts { finished_milli_cpu_us, ended_milli_cpu_us, .. } = all.tasks.counts[band];
     (finished_milli_cpu_us, ended_milli_cpu_us + all.evictions.0[band].wasted_milli_cpu_us)
 }

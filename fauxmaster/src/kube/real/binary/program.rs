@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::process::Process;
 use crate::kube::config::{self, API_VERSION, DEFAULT_SCHEDULER, KIND};
-use crate::replay::TimeArg;
+use crate::run::values::TimeArg;
 
 /// Time without progress after which the scheduler counts as hung: three times its longest default back-off.
 const TIMEOUT: Duration = Duration::from_secs(30);

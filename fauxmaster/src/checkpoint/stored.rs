@@ -19,7 +19,7 @@ pub(super) fn keep_defaults(stored: &Value, config: &mut RunConfig) {
         return;
     }
     config.per_processor = true;
-    config.apply_released_preset();
+    config.apply_preset_of_0_3();
     let google = RatioArg(UsageRatio::GOOGLE_2011_SAMPLE);
     if accounting(stored).is_ok_and(|it| it == (Some(AccountingName::Reclaimed), Some(google))) {
         config.accounting.get_or_insert(AccountingName::Reclaimed);

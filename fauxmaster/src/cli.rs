@@ -1,3 +1,0 @@
-//! Earlier home of what the crate `terminal` does now.
-
-pub use terminal::{complain, json, run, say};
