@@ -9,7 +9,6 @@
 use std::path::Path;
 use std::time::Instant;
 
-use fauxmaster::compact::compact_by;
 use fauxmaster::report::CompactReport;
 use fauxmaster::stats::fewer_percent;
 use fauxmaster::{CompactError, CompactOptions};
@@ -43,7 +42,7 @@ pub fn improve<'a>(
         .map(|policy| CompactOptions { policy: policy.clone(), ..options.clone() })
         .collect();
     let Paired { mut reports, clones_needed_by } = compact_paired(&all, &|options| {
-        compact_by(trace, options, rules, &|_| {}).map(|(report, _)| report)
+        fauxmaster::compact(trace, options, rules, &|_| {}).map(|(report, _)| report)
     })
     .map_err(|(index, error)| of_greedy(trace, &all[index], rules, error))?;
     let others = reports.split_off(1);

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use fauxmaster::compact::compact_by;
 use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{CompactOptions, CompactRules, Compaction, nearest_rank};
 use rayon::prelude::*;
@@ -65,7 +64,7 @@ pub fn bound<'a>(
     let setup @ Setup { options, rules } = setup.into();
     user_files::check_output(certificate)?;
     let began = Instant::now();
-    let compaction = Compaction::with_rules(trace, options, rules)?;
+    let compaction = Compaction::new(trace, options, rules)?;
     let (model, _) = model_of(&compaction, options);
     check_fits(trace, options, &compaction, &model)?;
     let proofs = Proofs::search(&model, effort);
@@ -86,7 +85,7 @@ pub fn check<'a>(
     let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
     let file = CertificateFile::read(certificate)?;
-    let compaction = Compaction::with_rules(trace, options, rules)?;
+    let compaction = Compaction::new(trace, options, rules)?;
     let detail = if file.has_rules { Detail::under(&options.policy) } else { Detail::Charges };
     let (model, _) = model_with(&compaction, options.accounting, detail);
     let mut proofs = Proofs::default();
@@ -127,7 +126,7 @@ impl NotEnough {
         effort: Effort,
     ) -> anyhow::Error {
         let fits = |trace: &Trace, options: &CompactOptions| {
-            let Ok(compaction) = Compaction::with_rules(trace, options, rules) else {
+            let Ok(compaction) = Compaction::new(trace, options, rules) else {
                 return Ok(());
             };
             let (model, _) = model_of(&compaction, options);
@@ -248,7 +247,7 @@ pub fn improve<'a>(
 ) -> anyhow::Result<ImprovedReport> {
     let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
-    let (greedy, _) = compact_by(trace, options, rules, &|_| {})
+    let (greedy, _) = fauxmaster::compact(trace, options, rules, &|_| {})
         .map_err(|error| of_greedy(trace, options, rules, error))?;
     improve_greedy(trace, setup, greedy, began, effort, budget, certificate, progress)
 }
@@ -266,7 +265,7 @@ pub(crate) fn improve_greedy(
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ImprovedReport> {
     let options = CompactOptions { clones: Some(greedy.clones), ..options.clone() };
-    let compaction = Compaction::with_rules(trace, &options, rules)?;
+    let compaction = Compaction::new(trace, &options, rules)?;
     let (model, may_wait) = model_of(&compaction, &options);
     let mut proofs = Proofs::search(&model, Effort { rounds: 0, ..effort });
     let simple =

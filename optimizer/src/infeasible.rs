@@ -470,7 +470,7 @@ fn fits_somewhere(compaction: &Compaction<'_>, model: &Model) -> Fits {
 /// Returns a test whether each task fits on some machine of the cell, but for those that may stay pending.
 fn each_task_fits(rules: CompactRules) -> impl Fn(&Trace, &CompactOptions) -> Fits {
     move |trace, options| {
-        let Ok(compaction) = Compaction::with_rules(trace, options, rules) else { return Ok(()) };
+        let Ok(compaction) = Compaction::new(trace, options, rules) else { return Ok(()) };
         fits_somewhere(&compaction, &model_of(&compaction, options).0)
     }
 }
@@ -489,7 +489,7 @@ pub(crate) fn of_greedy(
     // Only the first trial that does not fit is examined, as each lifted group costs a packing.
     let in_trial = |trial: u64| {
         move |trace: &Trace, options: &CompactOptions| {
-            let Ok(compaction) = Compaction::with_rules(trace, options, rules) else {
+            let Ok(compaction) = Compaction::new(trace, options, rules) else {
                 return Ok(());
             };
             let plan = compaction.plan(&compaction.order(clones, trial), trial);

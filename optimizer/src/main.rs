@@ -10,8 +10,6 @@ use std::slice::from_ref;
 
 use anyhow::{Context, ensure};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use experiments::program::ReportArgs;
-use experiments::replay::design::ReplayDesign;
 use fauxmaster::args::{CompactShape, PackShape, share, up_to};
 use fauxmaster::compact::softened_job_count;
 use fauxmaster::interrupt;
@@ -109,32 +107,6 @@ enum Command {
     /// Example: optimizer serve --cell 127.0.0.1:7100 --budget 500ms
     #[cfg(target_os = "linux")]
     Serve(ServeArgs),
-    /// Compare replays with and without the optimizer.
-    ///
-    /// By default, the trace is also replayed under the Kubernetes policy. The command writes an HTML report.
-    ///
-    /// Example: optimizer replay --usage-ratio cpu=0.92,ram=0.92 --seeds 0
-    #[command(
-        mut_arg("policies", |arg| arg.default_value("borg-hybrid+optimizer,borg-hybrid,kube-default").long_help(None).help(
-            "Policies to compare; NAME+optimizer adds the optimizer to a policy"
-        )),
-        mut_arg("policy", |arg| arg.hide(false).value_name("NAME").conflicts_with("policies").long_help(None).help(
-            "Replay this policy with and without the optimizer, instead of --policies"
-        )),
-        mut_arg("out", |arg| arg.required(false).default_value("out/optimizer-replay")),
-    )]
-    Replay(Box<ReplayArgs>),
-}
-
-#[derive(Args, Debug)]
-#[group(skip)]
-struct ReplayArgs {
-    #[command(flatten)]
-    design: ReplayDesign,
-    #[command(flatten)]
-    report: ReportArgs,
-    #[command(flatten)]
-    detail: fauxmaster::detail::DetailArgs,
 }
 
 #[derive(Args, Debug)]
@@ -151,7 +123,7 @@ struct PackArgs {
     budget: Budget,
     /// Pack random tasks that request this percentage of the cell's GPUs.
     ///
-    /// The tasks are drawn from the trace, as in `experiments gpu`. By default, the trace's tasks are packed as they
+    /// The tasks are drawn from the trace, as in the FGD paper. By default, the trace's tasks are packed as they
     /// are.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=1000))]
     arrivals: Option<u32>,
@@ -306,7 +278,7 @@ impl WorkloadArgs {
         &self,
         work: impl FnOnce(&Trace, Setup<'_>) -> anyhow::Result<R>,
     ) -> anyhow::Result<R> {
-        let options = self.shape.options()?;
+        let options = self.shape.options(None)?;
         let trace = self.shape.load(NAME, &options)?;
         let result = work(&trace, Setup::from(&options).keep_constraints(self.keep_constraints))?;
         if !self.keep_constraints
@@ -456,15 +428,6 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Repack(args) => run_repack(&args),
         #[cfg(target_os = "linux")]
         Command::Serve(args) => serve(&args).map(|()| ExitCode::SUCCESS),
-        Command::Replay(args) => {
-            let ReplayArgs { mut design, report, detail } = *args;
-            if let Some(name) = design.config.policy.take() {
-                design.policies =
-                    vec![format!("{name}+optimizer"), name, "kube-default".to_owned()];
-                design.policies.dedup();
-            }
-            experiments::compat::replay_design(design, &report, detail).map(|()| ExitCode::SUCCESS)
-        }
     }
 }
 
@@ -501,7 +464,7 @@ fn run_compact(args: &CompactArgs) -> anyhow::Result<ExitCode> {
 
 fn run_preempt(args: &PreemptArgs) -> anyhow::Result<ExitCode> {
     let ArrivalArgs { shape, threads, json, .. } = &args.arrival;
-    let options = shape.options()?;
+    let options = shape.options(None)?;
     let trace = shape.load(NAME, &options)?;
     let (trace, jobs) = traces::with_arrivals(trace, &args.arrive)?;
     let search = || {
@@ -517,7 +480,7 @@ fn run_preempt(args: &PreemptArgs) -> anyhow::Result<ExitCode> {
 
 fn run_batch(args: &BatchArgs) -> anyhow::Result<ExitCode> {
     let &BatchArgs { ref arrival, tasks, batches, budget, max_victims } = args;
-    let options = arrival.shape.options()?;
+    let options = arrival.shape.options(None)?;
     let trace = arrival.shape.load(NAME, &options)?;
     let of = BatchesOptions {
         fill: arrival.fill(tasks),
@@ -537,7 +500,7 @@ fn run_batch(args: &BatchArgs) -> anyhow::Result<ExitCode> {
 }
 
 fn run_pack(args: &PackArgs) -> anyhow::Result<ExitCode> {
-    let mut options = args.shape.options()?;
+    let mut options = args.shape.options(None)?;
     let mut trace = args.shape.load(NAME, &options)?;
     if let Some(percent) = args.arrivals {
         trace = arrivals(&trace, options.seed, percent)?;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use cell::{Cell, TaskId};
 use fauxmaster::kube::pod_name;
 use fauxmaster::records::CsvFile;
-use fauxmaster::records::defuse;
 use scheduler::{Slot, Snapshot};
+use terminal::table::defuse;
 
 use crate::report::MoveReport;
 
@@ -94,19 +94,11 @@ pub fn write_placements(
     file.finish()
 }
 
-/// Writes the moves of a plan, in their order.
+/// Writes the moves of a plan, in their order. For a Kubernetes cluster, a last column has the pod of each move.
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn write_moves(file: CsvFile, moves: &[MoveReport]) -> anyhow::Result<()> {
-    write_moves_of_pods(file, moves, None)
-}
-
-/// Does the same with a last column for the pod of each move, if the cell is a Kubernetes cluster. This is unstable.
-///
-/// # Errors
-/// If the file cannot be written.
-pub fn write_moves_of_pods(
+pub fn write_moves(
     mut file: CsvFile,
     moves: &[MoveReport],
     pods: Option<&[Option<String>]>,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use cell::live::Proposal;
 use clap::Args;
-use fauxmaster::replay::TimeArg;
+use fauxmaster::run::values::TimeArg;
 use optimizer_search::online;
 use proposer::{Batch, Mirror, Server};
 use tokio::signal::unix::{SignalKind, signal};

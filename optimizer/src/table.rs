@@ -393,7 +393,7 @@ pub fn of_repack(report: &RepackReport) -> String {
 
 /// Formats the number of tasks that the search could not move, by reason; empty if there are none.
 fn held(held: HeldCount) -> String {
-    let HeldCount { allocs, tied, kubernetes, .. } = held;
+    let HeldCount { allocs, tied, kubernetes } = held;
     let reasons = [
         (allocs, "allocs or in allocs"),
         (tied, "tied to machines"),

@@ -24,7 +24,7 @@ const WRITE_DOCS: &str = "--write-docs";
 
 static WORDS: OnceLock<Vec<OsString>> = OnceLock::new();
 
-/// Sets the command line of a program that runs within an interpreter. The first word is the program's name. This is unstable.
+/// Sets the command line of a program that runs within an interpreter. The first word is the program's name.
 pub fn set_words(words: Vec<OsString>) {
     WORDS.get_or_init(|| words);
 }

@@ -1,5 +1,5 @@
 //! What the cheapest cell adds for a Kubernetes cluster: the mix that the cluster's own scheduler fills, the nodes that stay, and
-//! what was assumed about new nodes. This is unstable.
+//! what was assumed about new nodes.
 
 use std::collections::BTreeSet;
 

@@ -78,7 +78,7 @@ pub(crate) fn run_cheapest(
     if catalogue.types[0].machine.terms().price.is_none() {
         note(NAME, "the catalogue has no `price`, so each machine costs 1");
     }
-    let options = shape.options()?;
+    let options = shape.options(None)?;
     let mut trace = shape.trace.load()?;
     count_csi_nodes_as_read(&mut trace.doctor);
     if !shape.trace.quiet {

@@ -13,7 +13,7 @@ use fauxmaster::kube::move_limits::count_csi_nodes_as_read;
 use fauxmaster::kube::safe_drain::DrainArgs;
 use fauxmaster::records::CsvFile;
 use optimizer::budget::Budget;
-use optimizer::placements::write_moves_of_pods;
+use optimizer::placements::write_moves;
 use optimizer::repack::cluster::ClusterAdvice;
 use optimizer::repack::{self, Goal, Limit, RepackOptions, Start};
 use optimizer::table;
@@ -126,7 +126,7 @@ pub(crate) fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
         accounting: args.policy.accounting(),
         queue: args.policy.queue(),
         speed: args.policy.speed(),
-        ..PackOptions::new(args.policy.policy()?, args.policy.seed)
+        ..PackOptions::new(args.policy.policy(None)?, args.policy.seed)
     };
     let goal = match args.goal {
         GoalName::Machines => Goal::Machines,
@@ -168,14 +168,14 @@ pub(crate) fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
         .map(|_| ClusterAdvice::of(&trace, &options, &scheduler, consent, &repacking))
         .transpose()?;
     if let Some(path) = &args.moves {
-        write_moves_of_pods(
+        write_moves(
             CsvFile::create(path)?,
             &report.moves,
             advice.as_ref().map(|advice| &advice.pods[..]),
         )?;
     }
     match (&args.plan, &advice) {
-        (Some(path), Some(advice)) => repack::save_json(&advice.moves(), path)?,
+        (Some(path), Some(advice)) => repack::save_plan(&advice.moves(), path)?,
         (Some(path), None) => repack::save_plan(&report.moves, path)?,
         (None, _) => {}
     }

@@ -16,7 +16,7 @@ use traces::Trace;
 use super::{Goal, RepackOptions, Repacking, Start, start};
 use crate::report::{MoveReport, RepackReport};
 
-/// A report with these additions. This is unstable.
+/// A report with these additions.
 #[derive(Debug)]
 pub struct ClusterAdvice<'a> {
     report: &'a RepackReport,

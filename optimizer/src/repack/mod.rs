@@ -116,7 +116,7 @@ pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackRe
     Ok(repack_with(trace, options, &Consent::default())?.report)
 }
 
-/// A report, and what it does not say about a cluster. This is unstable.
+/// A report, and what it does not say about a cluster.
 #[derive(Debug)]
 pub struct Repacking {
     /// The report.
@@ -125,7 +125,7 @@ pub struct Repacking {
     pub spared: BTreeMap<String, String>,
 }
 
-/// Does the same, and may move the pods that the user consents to. This is unstable.
+/// Does the same, and may move the pods that the user consents to.
 ///
 /// # Errors
 /// As in [`start`].
@@ -362,15 +362,7 @@ fn state(of: &Snapshot<'_>) -> StateReport {
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn save_plan(moves: &[MoveReport], path: &Path) -> anyhow::Result<()> {
-    save_json(&moves, path)
-}
-
-/// Does the same for moves in any form. This is unstable.
-///
-/// # Errors
-/// If the file cannot be written.
-pub fn save_json(moves: &impl serde::Serialize, path: &Path) -> anyhow::Result<()> {
+pub fn save_plan(moves: &impl serde::Serialize, path: &Path) -> anyhow::Result<()> {
     crate::proof::write_file(path, &serde_json::to_vec_pretty(moves)?)
 }
 

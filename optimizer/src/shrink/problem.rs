@@ -37,8 +37,6 @@ pub enum Held {
 /// first reason in the order of [`Held`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct HeldCount {
-    /// Always 0; a released key.
-    pub spread: usize,
     /// Allocs, and tasks that run in them.
     pub allocs: usize,
     /// Tasks tied to their machine; a compaction leaves them out.

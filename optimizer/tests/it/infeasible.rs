@@ -2,7 +2,7 @@
 
 use cell::spec::{CellBuilder, JobSpec, MachineSpec};
 use cell::{Cell, JobId, TaskId};
-use fauxmaster::{CompactOptions, Compaction};
+use fauxmaster::{CompactOptions, CompactRules, Compaction};
 use optimizer::bound::{Effort, transport};
 use optimizer::budget::Budget;
 use optimizer::compact;
@@ -236,7 +236,7 @@ fn an_lp_without_a_solution_names_the_blocking_constraints() {
     ];
     let trace = trace(&machines, &[], &[job("j", 2, json!({"limit": {"cpu": 3}}))]);
     let options = options(Accounting::Limits, 0.0);
-    let compaction = Compaction::new(&trace, &options).unwrap();
+    let compaction = Compaction::new(&trace, &options, CompactRules::default()).unwrap();
     let (model, _) = model_of(&compaction, &options);
     let count_of = |of: &dyn Fn(u64) -> bool| -> Vec<u64> {
         model.machines.iter().map(|m| if of(m.capacity[0]) { m.count } else { 0 }).collect()

@@ -9,7 +9,7 @@ fn the_file_is_the_program_by_whose_name_it_is_called() {
     let built = Path::new(env!("CARGO_BIN_EXE_optimizer"));
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     for (name, command) in
-        [("fauxmaster", "replay"), ("experiments", "compare"), ("optimizer", "bound")]
+        [("fauxmaster", "replay"), ("experiments", "run"), ("optimizer", "bound")]
     {
         let link = folder.path().join(name);
         fs::hard_link(built, &link).unwrap();

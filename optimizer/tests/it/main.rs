@@ -17,7 +17,6 @@ mod outside;
 mod pack;
 mod preempt;
 mod program;
-mod released;
 mod repack;
 mod small;
 mod trials;

@@ -54,12 +54,6 @@ fn bad_input_is_refused_in_one_line() {
     }
     check_refused(&["serve", "--cell", "nowhere"], "HOST:PORT");
     check_refused(&["serve", "--budget", "1s", "--patience", "1s"], "--patience is 2s to 60s");
-    check_refused(&["replay", "--budget", "500ms"], "500steps");
-    check_refused(
-        &["replay", "--policy", "kube-default", "--sample", "5"],
-        "percentageOfNodesToScore",
-    );
-    check_refused(&["replay", "--trace", "steady:10,fill=98"], "`fill` is 0.01 to 2");
     check_refused(&["verify", "--certificate", "missing.json"], "missing.json");
 }
 
@@ -248,30 +242,6 @@ fn verify_refuses_certificates_of_pack() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{said}");
     assert!(said.contains("how much can be placed") && said.lines().count() == 1, "{said}");
-}
-
-#[test]
-fn less_work_waits_in_the_replay_of_a_full_cell_on_any_number_of_threads() {
-    let folder = tempfile::tempdir().unwrap();
-    let words = "replay --trace steady:200,rate=10 --accounting limits --until 15m --warm-up 5m --seeds 0 --json --threads";
-    let run = |threads| {
-        json(&optimizer(folder.path(), &words.split(' ').chain([threads]).collect::<Vec<_>>()))
-    };
-    let results = run("2");
-    assert_eq!(results, run("1"));
-    assert!((0.9..1.0).contains(&results["rows"][0]["allocation"]["cpu"].as_f64().unwrap()));
-    let mut differences = results["differences"].as_array().unwrap().iter();
-    let waited = differences
-        .find(|it| it["measure"] == "worth_hours_waited" && it["band"].is_null())
-        .unwrap();
-    assert!(
-        waited["second"] == "borg-hybrid"
-            && waited["first_value"].as_f64() < waited["second_value"].as_f64(),
-        "{waited}"
-    );
-    let page =
-        std::fs::read_to_string(folder.path().join("out/optimizer-replay/index.html")).unwrap();
-    assert!(page.contains("borg-hybrid+optimizer") && page.contains("kube-default"));
 }
 
 #[test]

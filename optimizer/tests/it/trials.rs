@@ -1,7 +1,7 @@
 //! Checks bounds and improved packings against brute force and against each other.
 
 use fauxmaster::workload::{Purpose, generator};
-use fauxmaster::{CompactError, CompactOptions, Compaction, compact};
+use fauxmaster::{CompactError, CompactOptions, CompactRules, Compaction, compact};
 use optimizer::bound::Effort;
 use optimizer::budget::Budget;
 use optimizer::proof::{Proof, Proofs, model_of};
@@ -28,14 +28,15 @@ fn options(pending_allowance: f64, clones: Option<usize>) -> CompactOptions {
 /// optimum and greedy with a valid packing. Returns by how many machines the search missed the
 /// optimum in total.
 fn check_trials(trace: &Trace, pending_allowance: f64) -> Result<Option<usize>, TestCaseError> {
-    let greedy = match compact(trace, &options(pending_allowance, None), &|_| {}) {
-        Ok(report) => report,
-        // For example, a job may need more different machines than there are.
-        Err(CompactError::DoesNotFit { .. }) => return Ok(None),
-        Err(error) => return Err(TestCaseError::fail(error.to_string())),
-    };
+    let greedy =
+        match compact(trace, &options(pending_allowance, None), CompactRules::default(), &|_| {}) {
+            Ok((report, _)) => report,
+            // For example, a job may need more different machines than there are.
+            Err(CompactError::DoesNotFit { .. }) => return Ok(None),
+            Err(error) => return Err(TestCaseError::fail(error.to_string())),
+        };
     let options = options(pending_allowance, Some(greedy.clones));
-    let compaction = Compaction::new(trace, &options).unwrap();
+    let compaction = Compaction::new(trace, &options, CompactRules::default()).unwrap();
     let (model, may_wait) = model_of(&compaction, &options);
     let proofs = Proofs::search(&model, Effort::default());
     prop_assert_eq!(&proofs.failures, &Vec::<String>::new());
@@ -109,7 +110,8 @@ fn the_search_finds_what_greedy_does_not() {
     };
     let jobs = [job("a", 4, 1), job("b", 3, 1), job("c", 2, 2), job("d", 5, 1)];
     let trace = trace(&machines, &jobs);
-    let greedy = compact(&trace, &options(0.0, Some(1)), &|_| {}).unwrap();
+    let (greedy, _) =
+        compact(&trace, &options(0.0, Some(1)), CompactRules::default(), &|_| {}).unwrap();
     assert_eq!(greedy.machines_by_trial, [3, 3]);
     assert_eq!(check_trials(&trace, 0.0).unwrap(), Some(0));
 }
@@ -118,7 +120,7 @@ fn the_search_finds_what_greedy_does_not() {
 /// order.
 fn bounds(trace: &Trace) -> Vec<(String, Option<usize>)> {
     let options = options(0.0, Some(1));
-    let compaction = Compaction::new(trace, &options).unwrap();
+    let compaction = Compaction::new(trace, &options, CompactRules::default()).unwrap();
     let (model, _) = model_of(&compaction, &options);
     let order = Slot::all(compaction.cell());
     let proofs = Proofs::search(&model, Effort::default());
@@ -164,7 +166,7 @@ proptest! {
         // The comparison uses the cell's mix, for which both methods search. For a particular order
         // of machines either may prove more.
         let options = options(0.0, Some(1));
-        let compaction = Compaction::new(&trace, &options).unwrap();
+        let compaction = Compaction::new(&trace, &options, CompactRules::default()).unwrap();
         let (model, _) = model_of(&compaction, &options);
         let mix: Vec<u64> = model.machines.iter().map(|machine| machine.count).collect();
         let proofs = Proofs::search(&model, Effort::default());
@@ -198,7 +200,7 @@ fn tasks_that_no_refill_may_move_are_counted_by_reason() {
     ];
     let trace = crate::infeasible::trace(&machines, &sets, &jobs);
     let options = options(0.0, Some(1));
-    let compaction = Compaction::new(&trace, &options).unwrap();
+    let compaction = Compaction::new(&trace, &options, CompactRules::default()).unwrap();
     let (model, may_wait) = model_of(&compaction, &options);
     let proofs = Proofs::search(&model, Effort::default());
     let (tasks, prices) = (compaction.tasks(), proofs.prices().unwrap());

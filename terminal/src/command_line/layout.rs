@@ -1,8 +1,8 @@
 //! Arranges help texts so that they can be scanned: options and commands under headings, and only the common ones, with
 //! an example, under `-h`.
 //!
-//! Many commands share their options through structs whose grouping follows the code and not the reader, and some of these
-//! structs are released. So a program describes its headings in a [`Layout`], which is applied only to print help.
+//! Many commands share their options through structs whose grouping follows the code and not the reader. So a program
+//! describes its headings in a [`Layout`], which is applied only to print help.
 
 use clap::Command;
 

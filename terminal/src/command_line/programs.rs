@@ -14,11 +14,11 @@ const PROGRAMS: [Program; 6] = [
     },
     Program {
         name: "experiments",
-        commands: "run benchmark why traces paper gather schema work compare gpu replay gap ablation fidelity verify",
+        commands: "run benchmark why traces paper gather schema work ablation fidelity verify",
     },
     Program {
         name: "optimizer",
-        commands: "bound verify compact batch pack pareto preempt repack serve replay",
+        commands: "bound verify compact batch pack pareto preempt repack serve",
     },
     Program {
         name: "borgcfg",
@@ -30,7 +30,7 @@ const PROGRAMS: [Program; 6] = [
     Program { name: "borglet", commands: "clean hash" },
 ];
 
-/// The options for which a user of `fauxmaster replay` needs `experiments replay`.
+/// The options for which a user of `fauxmaster replay` needs a study.
 const COMPARING_OPTIONS: [&str; 4] = ["--policies", "--seeds", "--explore", "--out"];
 
 /// Names the other programs that have a command, if there are any.
@@ -46,6 +46,6 @@ pub(super) fn hint_for_command(program: &str, command: &str) -> Option<String> {
 /// Names the program whose command of the same name has an option, if that is a common mistake.
 pub(super) fn hint_for_option(program: &str, command: &str, option: &str) -> Option<String> {
     (program == "fauxmaster" && command == "replay" && COMPARING_OPTIONS.contains(&option)).then(
-        || format!("{option} belongs to `experiments replay`, which compares policies and writes a report"),
+        || format!("a replay has no {option}: a study compares policies and writes a report (see `experiments run --help`)"),
     )
 }

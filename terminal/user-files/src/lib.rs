@@ -7,7 +7,7 @@
 //! - `inputs`: remembers the files that were read.
 //! - `outputs`: checks the paths of outputs, and writes a file as a whole or not at all.
 //!
-//! The test in `tests/bypasses.rs` fails if a program opens or creates a file in another way. This crate is unstable.
+//! The test in `tests/bypasses.rs` fails if a program opens or creates a file in another way.
 
 mod inputs;
 mod outputs;
