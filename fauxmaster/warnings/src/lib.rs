@@ -1,18 +1,18 @@
 //! The warnings of packings and replays, and the notes of the trace readers.
 //!
 //! A [`Warning`] is a value with a stable code and named fields. Code that depends on a warning matches its variant, and
-//! never its sentence, so a sentence can be reworded at any time. The crate is unstable: users get the codes in JSON.
+//! never its sentence, so a sentence can be reworded at any time. Users get the codes in JSON.
 //!
 //! - `warning`: the variants. `sentences`: the sentence of each variant.
 //! - `note`: the same for a [`Note`], which says how a file was read.
 //! - `words`: fills a sentence in, with options spelled for a front end.
 //! - `merged`: says each warning of several runs once.
-//! - [`released`]: recognises the sentences that earlier versions stored without codes.
+//! - [`stored`]: recognises the sentences that earlier versions stored without codes.
 
 mod merged;
 mod note;
-pub mod released;
 mod sentences;
+pub mod stored;
 mod warning;
 mod words;
 

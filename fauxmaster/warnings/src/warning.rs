@@ -1,5 +1,4 @@
-//! The kinds of warnings. A new one is a variant here, and a sentence in `sentences.rs`. If it can arise for runs that a
-//! release has stored, its code also goes into `ADDED_LATER` in `released.rs`.
+//! The kinds of warnings. A new one is a variant here, and a sentence in `sentences.rs`.
 //!
 //! "Extend replays" in `CONTRIBUTING.md` says where to give a warning.
 

@@ -72,7 +72,7 @@ impl fmt::Display for Warning {
     }
 }
 
-/// Returns the sentences of some warnings for the command line, as the released lists of warnings have them.
+/// Returns the sentences of some warnings for the command line.
 #[must_use]
 pub fn texts(warnings: &[Warning]) -> Vec<String> {
     warnings.iter().map(Warning::to_string).collect()

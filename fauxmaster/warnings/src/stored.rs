@@ -5,7 +5,7 @@
 
 use crate::warning::Warning;
 
-/// A phrase of each released sentence, with the code of its warning. The first phrase that a sentence has counts.
+/// Phrases of the stored sentences, each with the code of its warning. The first phrase that a sentence has counts.
 const PHRASES: &[(&str, &str)] = &[
     ("of the plan's placements", "placements_refused"),
     ("was left at the end", "tasks_left_waiting"),
@@ -37,87 +37,13 @@ const PHRASES: &[(&str, &str)] = &[
     ("by_class", "cached_score_differs"),
     ("` seems to hold ", "column_of_times"),
     ("` is read as text", "column_read_as_text"),
-    ("machines no longer failed", "failures_switched_off"),
-    ("no longer taken away", "interruptions_switched_off"),
-    ("drains could not evict", "drains_unfinished"),
-    ("the autoscaler reached", "type_exhausted"),
-    ("even on all machines up to", "tasks_beyond_market"),
-    ("the autoscaler drained task", "drain_loop_stopped"),
-    ("beyond their expiry", "expiry_ignored"),
-    ("no more machines are rented", "no_autoscaler"),
-    ("no spot machine is taken away", "no_spot_market"),
-    ("--power-model gpu", "gpus_draw_no_power"),
-    ("count as drawing no power", "machines_without_power"),
-    ("count as free", "machines_without_price"),
-    ("cannot run on to", "until_not_reached"),
-    ("--spread-services has no effect", "nothing_to_spread"),
-    ("--redeploy has no effect", "nothing_to_redeploy"),
-    ("the trace has no failures", "no_failures_to_multiply"),
-    ("in --columns has no effect", "columns_without_table"),
-    ("no policy overcommits", "no_overcommitment"),
-    ("the trace has no usage", "demand_assumed"),
-    ("no usage is known", "tasks_without_usage"),
-    ("usage is large", "usage_not_read"),
-    ("the metrics of usage are missing", "usage_unreadable"),
-    ("--right-size leaves", "tasks_not_right_sized"),
-    ("has no speed for", "kinds_without_speed"),
-    ("has no speed on", "types_without_speed"),
-    ("some factors are for", "unused_factors"),
-    ("of the table's kinds", "unused_kinds"),
-    ("look like throughputs", "speeds_like_throughputs"),
-    ("can use no machine type", "jobs_without_type"),
-    ("stay off a machine type", "jobs_kept_off_type"),
-    ("where they have no speed", "jobs_recorded_without_speed"),
-    ("is read as grams per kWh", "carbon_unit_assumed"),
-    ("outlasts the series of carbon", "carbon_outlasted"),
-    ("it has no dates", "series_without_dates"),
-    ("the trace has no dates", "trace_without_dates"),
-    ("ends before the trace begins", "series_ends_early"),
-    ("one value holds in that gap", "series_gap"),
 ];
-
-/// The warnings that some release did not give yet for the same runs.
-const ADDED_LATER: [&str; 9] = [
-    "usage_left_behind",
-    "reading_doubt",
-    "gpus_draw_no_power",
-    "speeds_like_throughputs",
-    "unused_kinds",
-    "carbon_unit_assumed",
-    "series_ends_early",
-    "series_gap",
-    "newer_kubernetes_release",
-];
-
-/// The warnings whose sentences have no fixed words.
-const WITHOUT_PHRASE: [&str; 3] = ["stopped", "table_finding", "table_doubt"];
-
-/// Whether some release did not give this warning yet, so that its stored results may lack it.
-#[must_use]
-pub fn is_added_later(warning: &Warning) -> bool {
-    ADDED_LATER.contains(&&*warning.code())
-}
 
 /// Returns the warnings of a stored run, from its sentences and as many codes as it has.
 #[must_use]
 pub fn restore(sentences: &[String], codes: &[Warning]) -> Vec<Warning> {
     let uncoded = sentences.iter().skip(codes.len()).map(|sentence| recognise(sentence));
     codes.iter().cloned().chain(uncoded).collect()
-}
-
-/// Whether a release that stored these sentences for a run found the same as today's warnings say.
-#[must_use]
-pub fn agree(sentences: &[String], warnings: &[Warning]) -> bool {
-    let mut unmatched = sentences.iter().peekable();
-    for code in warnings.iter().map(Warning::code) {
-        let is_same = |sentence: &&String| {
-            WITHOUT_PHRASE.contains(&&*code) || code_of(sentence) == Some(&code)
-        };
-        if unmatched.next_if(is_same).is_none() && !ADDED_LATER.contains(&&*code) {
-            return false;
-        }
-    }
-    unmatched.next().is_none()
 }
 
 fn code_of(sentence: &str) -> Option<&'static str> {
@@ -205,22 +131,10 @@ mod tests {
         assert_eq!(restore(&sentences(&["x is an oracle: it saw"]), &codes), codes);
     }
 
-    #[test]
-    fn old_sentences_agree_only_with_the_same_warnings_or_newer_ones() {
-        let stored = sentences(&[LEFT_WAITING]);
-        let waiting = Warning::TasksLeftWaiting { count: 3, can_drain: true };
-
-        assert!(agree(&stored, &[Warning::GpusDrawNoPower, waiting.clone()]));
-        assert!(!agree(&stored, &[waiting, Warning::EndedInWarmUp]));
-        assert!(!agree(&stored, &[Warning::EndedInWarmUp]));
-        assert!(!agree(&stored, &[]));
-    }
-
     /// Each of these codes is in stored results, so its variant must keep its name.
     #[test]
     fn every_code_is_that_of_a_variant() {
-        for code in PHRASES.iter().map(|(_, code)| code).chain(&ADDED_LATER).chain(&WITHOUT_PHRASE)
-        {
+        for (_, code) in PHRASES {
             let error =
                 serde_json::from_value::<Warning>(serde_json::json!({ "code": code })).err();
             assert!(
