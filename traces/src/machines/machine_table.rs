@@ -389,7 +389,7 @@ pub(crate) fn terms(
     for (field, key) in (PRICE..).zip(offer::KEYS) {
         let written = |number: f64| number.to_string().into();
         let text = match field {
-            // Released versions did not read `Boot (min)`. It must not cost an owned machine, which never boots, its price.
+            // A column such as `Boot (min)` must not cost an owned machine, which never boots, its price.
             BOOT if !is_listed
                 && !mapping.has(MAX)
                 && mapping.column(BOOT).is_some()

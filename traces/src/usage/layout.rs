@@ -17,7 +17,7 @@ use super::samples::Resource;
 use super::subjects::Subjects;
 use crate::job_fields::BESIDE_JOBS;
 
-/// A table that was readable before has one of the first three names of each resource, so later names need not be tentative.
+/// No name of a resource is tentative, because to drop such a column would hide its wrong values.
 pub(super) const SCHEMA: Schema = Schema {
     prefix: "usage.",
     fields: &[
@@ -104,8 +104,6 @@ pub(super) struct Layout {
     pub metric_column: Option<MetricColumn>,
     /// Whether the file's name may decide a subject or a resource.
     pub reads_file_name: bool,
-    /// Whether release 0.5 could read such a table, so that a doubt about it must not be an error.
-    pub is_released: bool,
     /// By their positions, the errors about the user's choices whose columns the file lacks.
     pub unapplied_choices: BTreeMap<usize, TraceError>,
 }
@@ -164,11 +162,6 @@ impl Layout {
             };
             Ok((1..=count).map(|number| format!("column{number}")).collect())
         })
-    }
-
-    /// Whether an unknown unit is only a warning, because release 0.5 read the table with that column.
-    pub(super) fn tolerates_unknown_unit(&self, field: usize) -> bool {
-        self.is_released && self.choice(field).is_some()
     }
 
     /// Keeps the choices that are about a table, and lets its sheet be the one that is read from now on.

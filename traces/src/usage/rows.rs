@@ -274,10 +274,7 @@ impl<'a> Reader<'a> {
             has_doubted_percentage: false,
             fields_with_unknown_units: [TIME, CPU]
                 .into_iter()
-                .filter(|&field| {
-                    !layout.tolerates_unknown_unit(field)
-                        && table.mapping.unknown_unit(&table.records, field).is_some()
-                })
+                .filter(|&field| table.mapping.unknown_unit(&table.records, field).is_some())
                 .collect(),
         })
     }

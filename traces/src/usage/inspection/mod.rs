@@ -77,8 +77,7 @@ impl Inspection<'_, '_> {
         let names = self.names().to_vec();
         self.layout.narrow_to(&self.table);
         let has_id = self.has(ID) || self.has(SERVICE);
-        self.layout.is_released =
-            has_id && self.has(TIME) && self.has(CPU) && self.has(RAM) && !self.is_one_of_several;
+        let has_every_field = has_id && self.has(TIME) && self.has(CPU) && self.has(RAM);
 
         let is_own_column = |field| {
             self.table.mapping.column(field).is_some_and(|column| plain(&names[column]) != VALUE)
@@ -91,7 +90,7 @@ impl Inspection<'_, '_> {
 
         self.find_subjects_of_rows();
         if !has_amounts && has_value {
-            self.map_value()?;
+            self.map_value(has_every_field && !self.is_one_of_several)?;
         }
         self.find_size_of_percentage();
         let has_time = self.has(TIME) || self.has(STEP);

@@ -32,14 +32,14 @@ struct RowsWith<'a> {
 }
 
 impl Inspection<'_, '_> {
-    /// Maps the column `value` to the resources that it holds.
-    pub(super) fn map_value(&mut self) -> Result<(), TraceError> {
+    /// Maps the column `value` to the resources that it holds. `is_fully_mapped`: whether this is the only file, and
+    /// has a column or a choice for each field.
+    pub(super) fn map_value(&mut self, is_fully_mapped: bool) -> Result<(), TraceError> {
         let is_metric =
             |name: &&String| METRIC_COLUMNS.iter().any(|known| name.eq_ignore_ascii_case(known));
         let metric_column = self.names().iter().find(is_metric).cloned();
         // With a choice for each field, the user has said all, unless only the metric tells two choices apart.
-        if self.layout.is_released && (metric_column.is_none() || self.chosen_resource().is_some())
-        {
+        if is_fully_mapped && (metric_column.is_none() || self.chosen_resource().is_some()) {
             return Ok(());
         }
 

@@ -1,7 +1,7 @@
 //! Kinds of tables, their fields, and the column names that stand for these.
 
 use super::choice::Choice;
-use super::units::{Kind, RELEASED_DEVICE_UNITS, Unit};
+use super::units::{Kind, Unit};
 use crate::rows::{KNOWN_NAME_BYTES_MAX, plain};
 
 /// For each prefix in `--columns`, the usual names of that table's sheet in a workbook.
@@ -54,8 +54,7 @@ pub struct Field {
     pub(crate) kind: Kind,
     /// Usual names of its column, the likeliest first.
     pub usual: &'static str,
-    /// Names that released versions did not read. A new name must not make an old table fail, so such a column is taken only
-    /// if all its values can be read.
+    /// Names that may well mean something else, so that such a column is taken only if all its values can be read.
     tentative: &'static str,
     /// Words that make an unread column look like this field. A word after `=` has to be the whole name.
     pub(super) likely_words: &'static str,
@@ -158,10 +157,7 @@ impl Field {
             {
                 return None;
             }
-            let is_new_unit = self.kind.is_real()
-                || self.kind == Kind::Devices
-                    && !RELEASED_DEVICE_UNITS.contains(&suffix.trim_start_matches("in"));
-            let is_tentative = rank >= usual_count || unit.is_some() && is_new_unit;
+            let is_tentative = rank >= usual_count || unit.is_some() && self.kind.is_real();
             Some(NameMatch { is_tentative, rank, unit })
         })
     }

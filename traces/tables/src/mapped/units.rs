@@ -80,9 +80,6 @@ pub(super) const PERCENT: Unit = ("percent", 10.0);
 /// Short forms of "percent". They are a unit only in a table of measurements: elsewhere, `gpu_pct` is no number of GPUs.
 pub(super) const PERCENT_WORDS: [&str; 3] = ["pct", "perc", "percentage"];
 
-/// The names of units of cores that release 0.5 knew. A column whose name ends in another one is taken only tentatively.
-pub(super) const RELEASED_DEVICE_UNITS: [&str; 5] = ["cores", "gpus", "milli", "m", "percent"];
-
 /// The units of measured amounts that depend on a task's request. Amounts in these units are millionths of the request.
 pub(super) const PERCENT_OF_REQUEST: Unit = ("percent-of-request", 1e4);
 pub(super) const SHARES_OF_REQUEST: [Unit; 2] = [PERCENT_OF_REQUEST, ("share-of-request", 1e6)];

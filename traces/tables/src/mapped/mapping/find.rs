@@ -136,7 +136,7 @@ impl Mapping {
             if opening.schema.own(opening.user).any(|choice| is_chosen(&choice)) {
                 return None;
             }
-            // Released versions also passed over a name that was chosen in another table.
+            // A name that was chosen in another table may mean here what it means there.
             let is_tentative = found.is_tentative || opening.user.iter().any(is_chosen);
             let is_repeated = || names.iter().filter(|other| *other == name).nth(1).is_some();
             (!is_tentative || !is_repeated()).then(|| Candidate {
@@ -151,7 +151,7 @@ impl Mapping {
         candidates.sort();
         let Some((best, others)) = candidates.split_first() else { return Ok(None) };
 
-        // No table of measurements was readable with only such a name, and to drop the column would hide its wrong values.
+        // To drop a measured column would hide its wrong values.
         let is_measured =
             self.has_measured_amounts && matches!(field.kind, Kind::Devices | Kind::Bytes);
         self.tentative.extend((best.is_tentative && !is_measured).then_some(position));
