@@ -59,7 +59,7 @@ fn check_side_tables(folder: &str, source: &str, read: ReadOptions) {
     let options = SeriesOptions { table: traces::name::TraceName::new(source).table_options(read), start: None };
     check(read_carbon(&path, None, &history, &options));
     check(read_spot_supply(&path, &history, &options));
-    check(traces::speeds::read_with(&path, &mut Default::default(), &options.table));
+    check(traces::speeds::read(&path, &mut Default::default(), &options.table));
     check(read_usage(std::slice::from_ref(&path), &mut history, None, &options.table, traces::stream::Sizes::USUAL));
 }
 

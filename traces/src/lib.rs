@@ -27,7 +27,6 @@
 //! - `recognise`: finds the format of a path. `traits`: what a name says about its trace.
 //! - `parsed`: runs a reader through the cache.
 //! - `over_time`, `load`, `streamed`: read a trace as a history, as a cell, or as a stream of events.
-//!   `spool` is the released form of `stream`.
 //! - [`export`]: writes the schemas of Google's traces of 2019 and 2011.
 
 mod alibaba_2017;
@@ -62,7 +61,6 @@ pub mod series;
 mod services;
 mod source;
 pub mod speeds;
-mod spool;
 pub mod stream;
 pub mod streamed;
 mod swf;
@@ -77,21 +75,18 @@ mod traits;
 pub mod usage;
 
 pub use format::Format;
-pub use formats::FORMATS;
 pub use load::{load, load_manifest, moment, with_arrivals};
-pub use over_time::{can_infer_machines, history, pooled_history};
+pub use over_time::{can_infer_machines, history};
 pub use reading::Reading;
 pub use recognise::recognise;
 pub use source::is_bundled;
-pub use spool::{Spool, spool};
-pub use streamed::{follow, follow_with_kinship};
+pub use streamed::follow;
 pub use trace::{Trace, Workload};
-pub use traces_model::doctor::{Doctor, Example, FileRows, Finding, ReadOptions};
+pub use traces_model::doctor::{Doctor, Example, FileRows, Finding, ReadOptions, Topic};
 pub use traces_model::error::TraceError;
-pub use traces_model::extended_doctor::{ExtendedDoctor, Notes};
-pub use traces_model::finding::{Concerns, FindingKind};
+pub use traces_model::finding::FindingKind;
 pub use traces_tables::progress;
-pub use traits::{Traits, has_rows, is_google_2011, traits};
+pub use traits::{Traits, traits};
 
 pub mod catalogue {
     //! A catalogue: a table of the machine types that can be rented. `docs/reference/cost-rules.md` has the columns.

@@ -6,43 +6,38 @@ use cell::{JobId, JobKind};
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
-use traces_model::extended_doctor::ExtendedDoctor;
 use traces_model::history::{History, HistoryOptions};
 use traces_tables::input::{InputFile, InputHash};
 use warnings::Note;
 
-use crate::cache::{Cache, ParsedCell};
+use crate::cache::Cache;
 use crate::format::Reader;
 use crate::over_time::{ONLY_TABLES, check_within, hours};
 use crate::parsed::uncut;
 use crate::recognise::{resolve, tell_format};
 use crate::source::{Derivation, Source};
 use crate::stream::Holding;
-use crate::trace::{ExtendedTrace, Trace, Workload, finish};
+use crate::trace::{Trace, Workload, finish};
 use crate::{cell_folder, formats, manifests, part, reading, scaled};
 
 const ONLY_REPLAYED: &str =
     "a recording can only be replayed; to pack a cluster, give its dump to --manifests";
 
-/// Reads the trace that `source` names: a bundled one, or `FORMAT:PATH` ([`FORMATS`](crate::FORMATS)).
+/// Reads the trace that `source` names: a bundled one, or `FORMAT:PATH` ([`Format::all`](crate::Format::all)).
 ///
 /// # Errors
 /// If the source names no format, a file cannot be read, a row or an entry is wrong (in strict
 /// reading only), or the trace has no machine or no job. The message is one line.
 pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
-    Ok(load_source(Source::new(source), options)?.trace)
+    load_source(Source::new(source), options)
 }
 
-pub(crate) fn load_source(
-    source: Source,
-    options: ReadOptions,
-) -> Result<ExtendedTrace, TraceError> {
+pub(crate) fn load_source(source: Source, options: ReadOptions) -> Result<Trace, TraceError> {
     let source = resolve(source)?;
-    let extended = load_named(&source, options)?;
-    let mut examiner = Examiner::of(extended.doctor());
+    let trace = load_named(&source, options)?;
+    let mut examiner = Examiner::of(trace.doctor);
     tell_format(&mut examiner, &source);
-    let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
-    Ok(ExtendedTrace { trace: Trace { doctor, ..extended.trace }, notes })
+    Ok(Trace { doctor: examiner.finish(), ..trace })
 }
 
 /// Returns the machines of a history at a time, with the tasks that run then if nobody waits. `at` is a time, or `peak`
@@ -51,14 +46,6 @@ pub(crate) fn load_source(
 /// # Errors
 /// If `at` is no time, or nothing runs then.
 pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
-    extended_moment(history, at).map(|extended| extended.trace)
-}
-
-/// Does the same as [`moment`], and keeps the values of the notes.
-///
-/// # Errors
-/// As [`moment`].
-pub fn extended_moment(history: History, at: &str) -> Result<ExtendedTrace, TraceError> {
     let (source, sha256) = (history.source.clone(), history.sha256.clone());
     let wrong = |problem| TraceError::BadSource { given: source.clone(), problem };
     if history.cell.kube.is_some() {
@@ -80,7 +67,7 @@ pub fn extended_moment(history: History, at: &str) -> Result<ExtendedTrace, Trac
     };
     let time_us = time_us.map_err(wrong)?;
     check_within("--at", time_us, &history).map_err(wrong)?;
-    let mut examiner = Examiner::of(history.extended_doctor());
+    let mut examiner = Examiner::of(history.doctor.clone());
     examiner.tell_of_option("at", Note::Moment { hours: time_us as f64 / 3.6e9 });
     let is_misjudged = |(index, job): (usize, &cell::Job)| {
         let is_service = history.is_service(cell::JobId::from_index(index));
@@ -93,11 +80,7 @@ pub fn extended_moment(history: History, at: &str) -> Result<ExtendedTrace, Trac
     if cell.jobs.is_empty() || cell.machines.is_empty() {
         return Err(wrong(format!("nothing runs at {}; try --at peak", hours(time_us))));
     }
-    let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
-    Ok(ExtendedTrace {
-        trace: Trace { source, cell, workload: Workload::All, doctor, sha256 },
-        notes,
-    })
+    Ok(Trace { source, cell, workload: Workload::All, doctor: examiner.finish(), sha256 })
 }
 
 /// Adds the jobs of a file in the schema of `cell:DIR` to the trace's cell, all of them pending,
@@ -126,10 +109,10 @@ pub fn load_manifest(label: &str, bytes: &[u8], options: ReadOptions) -> Result<
     let mut hash = InputHash::default();
     let file = InputFile::of(label, bytes);
     let cell = manifests::read_file(&file, &mut examiner, &mut hash)?;
-    Ok(finish(&file.label, cell, Workload::All, examiner, hash)?.trace)
+    finish(&file.label, cell, Workload::All, examiner, hash)
 }
 
-fn load_named(named: &Source, options: ReadOptions) -> Result<ExtendedTrace, TraceError> {
+fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
     if named.format == "scaled" && named.path.is_some() {
         return load_scaled(named, options);
     }
@@ -153,7 +136,7 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<ExtendedTrace, Tra
         return Err(named.error(format!("--columns {part}: only a replay reads that table")));
     }
     if let Some(at) = &named.reading.at {
-        return extended_moment(
+        return moment(
             uncut(named, options, HistoryOptions::default(), Holding::Whole(None))?.history,
             at,
         );
@@ -167,16 +150,14 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<ExtendedTrace, Tra
     let parse = || {
         let mut reader = Reader::new(named, options, HistoryOptions::default());
         let (cell, workload) = snapshot(&mut reader)?;
-        let ExtendedTrace { trace, notes } =
-            finish(&named.given, cell, workload, reader.examiner, reader.hash)?;
-        Ok(ParsedCell { trace, notes })
+        finish(&named.given, cell, workload, reader.examiner, reader.hash)
     };
-    let ParsedCell { trace, notes } = Cache::of(named, options)?.get_or_fill("cell", parse)?;
-    Ok(ExtendedTrace { trace: Trace { source: named.given.clone(), ..trace }, notes })
+    let trace = Cache::of(named, options)?.get_or_fill("cell", parse)?;
+    Ok(Trace { source: named.given.clone(), ..trace })
 }
 
 /// Reads a scaled trace.
-fn load_scaled(source: &Source, options: ReadOptions) -> Result<ExtendedTrace, TraceError> {
+fn load_scaled(source: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
     let Derivation { arguments: copies, of } = source
         .derivation
         .as_ref()
@@ -184,12 +165,11 @@ fn load_scaled(source: &Source, options: ReadOptions) -> Result<ExtendedTrace, T
     let copies = copies.parse().ok().filter(|copies| (1..=scaled::COPIES_MAX).contains(copies));
     let copies =
         copies.ok_or_else(|| source.error(format!("N is not in 1..={}", scaled::COPIES_MAX)))?;
-    let ExtendedTrace { trace, notes } = load_source((**of).clone(), options)?;
+    let trace = load_source((**of).clone(), options)?;
     if trace.cell.kube.is_some() {
         return Err(source.error("a Kubernetes cluster cannot be copied"));
     }
-    let trace = Trace { source: source.given.clone(), ..scaled::scale(trace, copies) };
-    Ok(ExtendedTrace { trace, notes })
+    Ok(Trace { source: source.given.clone(), ..scaled::scale(trace, copies) })
 }
 
 /// Reads a part of a trace.
@@ -197,8 +177,8 @@ fn load_part(
     source: &Source,
     part: part::Wish<'_>,
     options: ReadOptions,
-) -> Result<ExtendedTrace, TraceError> {
-    let ExtendedTrace { trace, notes } = load_source(part.of.clone(), options)?;
+) -> Result<Trace, TraceError> {
+    let trace = load_source(part.of.clone(), options)?;
     part.check(source, &trace.cell.machines)?;
     if trace.cell.kube.is_some() || trace.cell.jobs.iter().any(|job| job.kind == JobKind::AllocSet)
     {
@@ -206,5 +186,5 @@ fn load_part(
         return Err(source.error(problem));
     }
     let drawn = part::draw(trace, part.machine_count, part.seed);
-    Ok(ExtendedTrace { trace: Trace { source: source.given.clone(), ..drawn }, notes })
+    Ok(Trace { source: source.given.clone(), ..drawn })
 }

@@ -14,12 +14,12 @@ use crate::reading::{MachineForm, Reading};
 use crate::recognise::{resolve, with_whole_path};
 use crate::source::Source;
 use crate::stream::{Holding, Recording};
-use crate::trace::ExtendedTrace;
-use crate::traits::{Traits, source_has_rows, traits_of};
+use crate::trace::Trace;
+use crate::traits::{Traits, has_rows, traits_of};
 
 /// The name of a trace with its options, parsed.
 ///
-/// Options, results and the released functions have a name as text. Code that gets such a text makes a `TraceName` of
+/// Options and results have a name as text. Code that gets such a text makes a `TraceName` of
 /// it once, and then asks that instead of the text.
 #[derive(Clone)]
 pub struct TraceName {
@@ -61,10 +61,10 @@ impl TraceName {
         })
     }
 
-    /// Returns what [`has_rows`](crate::has_rows) does.
+    /// Whether the trace says where its tasks ran, so that [`follow`](crate::follow) can read it.
     #[must_use]
     pub fn has_rows(&self) -> bool {
-        source_has_rows(&self.source)
+        has_rows(&self.source)
     }
 
     /// Returns how the tables beside the trace are read, by the `--columns` in the name.
@@ -73,11 +73,11 @@ impl TraceName {
         self.source.table_options(read)
     }
 
-    /// Does the same as [`load`](crate::load()), and keeps the values of the notes.
+    /// Does the same as [`load`](crate::load()).
     ///
     /// # Errors
     /// As that does.
-    pub fn load(&self, options: ReadOptions) -> Result<ExtendedTrace, TraceError> {
+    pub fn load(&self, options: ReadOptions) -> Result<Trace, TraceError> {
         load_source(self.source.clone(), options)
     }
 

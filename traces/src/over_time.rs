@@ -37,20 +37,6 @@ pub fn history(
     .history)
 }
 
-/// Does the same as [`history()`], but reads an SWF log in which only processors count as one machine, with one task
-/// for each job. Its size then follows the jobs and not their processors.
-///
-/// # Errors
-/// As [`history()`].
-pub fn pooled_history(
-    source: &str,
-    options: ReadOptions,
-    of: HistoryOptions,
-) -> Result<History, TraceError> {
-    Ok(read_recording(Source::new(source), options, of, MachineForm::Pooled, Holding::Whole(None))?
-        .history)
-}
-
 /// Returns whether an error says that a table of jobs has no machines, and that `--cluster infer` would give it some.
 #[must_use]
 pub fn can_infer_machines(error: &TraceError) -> bool {
@@ -83,7 +69,7 @@ pub(crate) fn read_recording(
         return read_window(source, options, of, form, holding);
     };
 
-    let catalogue = Catalogue::read_with(path, &source.table_options(options))?;
+    let catalogue = Catalogue::read(path, &source.table_options(options))?;
     // The reader of openb builds machines only for `--cluster`, and otherwise reads its node list.
     let builds_machines = |format: &Format| {
         format.takes_cluster && (format.name != "openb" || !reading.cluster.is_empty())

@@ -56,7 +56,7 @@ pub(crate) fn uncut(
         slurm_conf::tell_unused_nodes(&mut reader);
         // The workload of `--events` brings the settings that it was written with.
         history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
-        history.set_doctor(reader.examiner.finish());
+        history.doctor = reader.examiner.finish();
         history.sha256 = reader.hash.finish();
         let (files, stream) = reader.stream.map(Writer::finish).transpose()?.unzip();
         let parsed = Parsed {

@@ -35,7 +35,7 @@ const SCHEMA: Schema =
 /// Most series of a table. Our own limit, that of the types in a catalogue.
 const SERIES_COUNT_MAX: usize = crate::machines::catalogue::TYPE_COUNT_MAX;
 
-/// How a series is read. This is unstable.
+/// How a series is read.
 #[derive(Clone, Debug, Default)]
 pub struct SeriesOptions {
     /// The columns, and whether wrong rows are skipped.
@@ -56,34 +56,6 @@ struct Samples {
     rows: Vec<Sample>,
     /// What to say if the times look like a spreadsheet's day numbers.
     day_number_advice: Option<Note>,
-}
-
-/// Reads one named column or all, on a history's clock, and adds what there is to say to `notes`.
-///
-/// # Errors
-/// If the file cannot be read, a value is missing or out of range, two rows disagree, or it misses the history's beginning.
-pub fn read(
-    path: &str,
-    only: Option<&str>,
-    history: &History,
-    notes: &mut Vec<String>,
-) -> Result<Vec<(String, Series)>, TraceError> {
-    let (all, remarks) =
-        read_numbers(path, history, &SeriesOptions::default(), &[], &|table, _| {
-            let names = match only {
-                Some(name) => vec![name.to_owned()],
-                None => value_columns(table, &|_| false)?
-                    .into_iter()
-                    .map(|column| column.name)
-                    .collect(),
-            };
-            Ok(names
-                .into_iter()
-                .map(|column| NamedColumn { series: column.clone(), column })
-                .collect())
-        })?;
-    notes.extend(warnings::texts(&remarks.warnings));
-    Ok(all)
 }
 
 /// A column, and the name of the series that it holds.

@@ -52,15 +52,7 @@ const FACTOR: usize = 7;
 ///
 /// # Errors
 /// If it cannot be read, a value is wrong, or two rows are for the same places.
-pub fn read(path: &str, table: &mut BTreeMap<Row, f64>) -> Result<Vec<String>, TraceError> {
-    Ok(warnings::texts(&read_with(path, table, &TableOptions::default())?.warnings))
-}
-
-/// Does the same as [`read`] under the user's options. This is unstable.
-///
-/// # Errors
-/// As [`read`].
-pub fn read_with(
+pub fn read(
     path: &str,
     speeds: &mut BTreeMap<Row, f64>,
     options: &TableOptions,

@@ -7,7 +7,6 @@ use traces_model::doctor::{Doctor, ReadOptions};
 use traces_model::error::TraceError;
 use traces_model::events::Event;
 use traces_model::examiner::Examiner;
-use traces_model::extended_doctor::ExtendedDoctor;
 use traces_model::keys::TimeUs;
 use traces_model::kinship::Kinship;
 use traces_tables::input::{InputHash, unreadable};
@@ -17,7 +16,7 @@ use crate::formats;
 use crate::google_2011::stored::{self, EventWriter};
 use crate::google_2011::{self, Tables};
 use crate::source::Source;
-use crate::traits::source_has_rows;
+use crate::traits::has_rows;
 
 /// What a stream of events leaves.
 #[derive(Debug)]
@@ -25,47 +24,17 @@ pub struct Followed {
     /// How the jobs are related.
     pub kinship: Kinship,
     /// Report on what is odd about the trace.
-    pub doctor: ExtendedDoctor,
+    pub doctor: Doctor,
     /// Whether there are later events.
     pub is_cut: bool,
 }
 
-/// Reads the trace that `source` names as a stream of events in the order of time, and passes them
-/// to `each` until it wants no more. Memory does not grow with the number of events.
+/// Reads the trace that `source` names as a stream of events in the order of time, and passes those up to `until_us` to
+/// `each`. Memory does not grow with the number of events. In a trace without a table of jobs, no jobs are related.
 ///
 /// # Errors
-/// As [`load`](crate::load), and if the trace has no events.
+/// As [`load`](crate::load()), and if the trace has no events.
 pub fn follow(
-    source: &str,
-    options: ReadOptions,
-    each: &mut dyn FnMut(&Event) -> ControlFlow<()>,
-) -> Result<Doctor, TraceError> {
-    let mut examiner = Examiner::new(options);
-    let tables = events_of(&Source::new(source), &mut examiner)?;
-    let mut hash = InputHash::default();
-    google_2011::follow(&tables, &mut examiner, &mut hash, &mut |event, _| Ok(each(&event)))?;
-    Ok(examiner.finish().doctor)
-}
-
-/// Like [`follow`], and reads how the jobs are related, for the time up to `until_us`. In a trace
-/// without a table of jobs, none of them are.
-///
-/// # Errors
-/// As [`follow`].
-pub fn follow_with_kinship(
-    source: &str,
-    options: ReadOptions,
-    until_us: TimeUs,
-    each: &mut dyn FnMut(&Event),
-) -> Result<(Kinship, Doctor), TraceError> {
-    follow_until(source, options, until_us, each).map(|it| (it.kinship, it.doctor.doctor))
-}
-
-/// Passes the events up to a time to `each`.
-///
-/// # Errors
-/// As [`crate::follow`].
-pub fn follow_until(
     source: &str,
     options: ReadOptions,
     until_us: TimeUs,
@@ -115,7 +84,7 @@ pub fn follow_until(
 
 /// Returns the tables of a trace that says where its tasks ran.
 fn events_of(named: &Source, examiner: &mut Examiner) -> Result<Tables, TraceError> {
-    if !source_has_rows(named) {
+    if !has_rows(named) {
         return Err(named.error(
             "it does not say where its tasks ran; these do: `google-2011-4h`, which is bundled, and \
              `google-2011:DIR`",

@@ -158,7 +158,7 @@ impl Sample {
                 .map(|(all, remarks)| (format!("{all:?}"), Some(remarks)))?,
             "speeds." => {
                 let mut rows = BTreeMap::new();
-                let remarks = crate::speeds::read_with(&path, &mut rows, &options.table)?;
+                let remarks = crate::speeds::read(&path, &mut rows, &options.table)?;
                 (format!("{rows:?}"), Some(remarks))
             }
             "usage." => {
@@ -488,10 +488,8 @@ fn a_unit_in_a_header_is_read_or_doubted() {
     for (column, value) in [("CPU (millicores)", "500"), ("CPU (%)", "50"), ("cpu", "50%")] {
         assert_eq!(read(column, value, &[]).content, read("cpu", "0.5", &[]).content, "{column}");
     }
-    assert!(
-        read("CPU (millicores)", "many", &[]).content.is_some(),
-        "release 0.5 did not read that column"
-    );
+    assert!(read("CPU (millicores)", "many", &[]).content.is_none());
+    assert!(read("CPU (millicores)", "many", &["cpu=-".to_owned()]).content.is_some());
 
     assert_eq!(read("gpu_pct", "85", &[]).content, read("remark", "85", &[]).content);
     assert!(read("CPU (MHz)", "900", &[]).said.contains(r#"is not read, because its unit "MHz""#));
@@ -571,7 +569,7 @@ fn a_list_of_values_that_is_cut_states_no_count_of_the_rest() {
 }
 
 #[test]
-fn tables_that_released_versions_read_keep_their_rows_sheets_and_prices() {
+fn misleading_names_cost_a_table_no_row_sheet_or_price() {
     let [jobs, machines, ..] = &SAMPLES;
     for rows in [
         "id,submit,duration\ntotal energy 0,0,60\ntotal energy 1,1,60\ntotal energy 2,2,120",

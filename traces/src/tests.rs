@@ -1,7 +1,5 @@
 //! Tests of [`load`] that concern all formats: sources, and files that were changed at random.
 
-use std::ops::ControlFlow;
-
 use proptest::prelude::*;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
@@ -105,7 +103,7 @@ fn the_error_for_a_trace_without_times_names_those_with_times() {
     check("swf:", r#"trace "swf:": write `swf:FILE`"#);
     check("alibaba-2017", r#"trace "alibaba-2017": write `alibaba-2017:DIR`"#);
     check("openb:a", r#"trace "openb:a": write `openb:NODES,PODS`"#);
-    let error = follow("swf:x", STRICT, &mut |_| ControlFlow::Continue(())).unwrap_err();
+    let error = follow("swf:x", STRICT, u64::MAX, &mut |_| ()).unwrap_err();
     assert!(error.to_string().contains("does not say where its tasks ran"), "{error}");
 }
 

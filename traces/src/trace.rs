@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use traces_model::doctor::Doctor;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
-use traces_model::extended_doctor::{ExtendedDoctor, Notes};
 use traces_tables::input::InputHash;
 
 /// Tasks that a packing from scratch places unless told otherwise.
@@ -18,8 +17,8 @@ pub enum Workload {
     All,
 }
 
-/// A trace that was read.
-#[derive(Clone, Debug)]
+/// A trace that was read. Its serialised form is that of the trace cache.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Trace {
     /// The source as given.
     pub source: String,
@@ -34,23 +33,6 @@ pub struct Trace {
     pub sha256: String,
 }
 
-/// A trace with the notes behind its doctor's findings.
-#[derive(Clone, Debug)]
-pub struct ExtendedTrace {
-    /// The trace.
-    pub trace: Trace,
-    /// The notes.
-    pub notes: Notes,
-}
-
-impl ExtendedTrace {
-    /// Returns the report on the trace with the values of its notes.
-    #[must_use]
-    pub fn doctor(&self) -> ExtendedDoctor {
-        ExtendedDoctor::new(self.trace.doctor.clone(), self.notes.clone())
-    }
-}
-
 /// Makes a trace of a cell, which needs a machine and a job.
 pub(crate) fn finish(
     source: &str,
@@ -58,8 +40,8 @@ pub(crate) fn finish(
     workload: Workload,
     examiner: Examiner,
     hash: InputHash,
-) -> Result<ExtendedTrace, TraceError> {
-    let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
+) -> Result<Trace, TraceError> {
+    let doctor = examiner.finish();
     let empty = |what| {
         let given = source.to_owned();
         if doctor.unread_files.is_empty() {
@@ -77,6 +59,5 @@ pub(crate) fn finish(
     if !cell.jobs.iter().any(|job| job.kind == JobKind::Job) {
         return empty(job);
     }
-    let trace = Trace { source: source.to_owned(), cell, workload, doctor, sha256: hash.finish() };
-    Ok(ExtendedTrace { trace, notes })
+    Ok(Trace { source: source.to_owned(), cell, workload, doctor, sha256: hash.finish() })
 }

@@ -20,7 +20,7 @@ pub struct Traits {
     pub has_decisions: bool,
     /// Whether it is the events of a replay, with the workload beside them.
     pub has_workload_file: bool,
-    /// Whether it is the recording of a Kubernetes cluster. This is unstable.
+    /// Whether it is the recording of a Kubernetes cluster.
     pub is_kube_recording: bool,
 }
 
@@ -61,19 +61,7 @@ pub(crate) fn traits_of(named: &Source) -> Traits {
 }
 
 /// Returns whether a trace says where its tasks ran, so that [`follow`](crate::follow) can read it.
-#[must_use]
-pub fn has_rows(source: &str) -> bool {
-    source_has_rows(&Source::new(source))
-}
-
-/// Does the work of [`has_rows`] for a name that is parsed.
-pub(crate) fn source_has_rows(source: &Source) -> bool {
+pub(crate) fn has_rows(source: &Source) -> bool {
     matches!(&*source.format, "google-2011" | "google-2011-4h")
         && Reading { tables: false, ..source.reading.clone() } == Reading::default()
-}
-
-/// Returns whether a source is made of Google's tables of 2011, or of a part of them.
-#[must_use]
-pub fn is_google_2011(source: &str) -> bool {
-    traits(source).is_google_2011
 }

@@ -1,6 +1,6 @@
 //! Kubernetes' objects, as a cell or as a history.
 //!
-//! The crate takes texts and opens no file. It is unstable: users read clusters through the crate `traces`.
+//! The crate takes texts and opens no file. Users read clusters through the crate `traces`.
 //!
 //! - [`Manifests`] reads a dump in these steps: `yaml` splits a text into documents. `take` finds the objects in them, and
 //!   `objects` and `contents` read each one. `pile` keeps each object once, and `assemble` builds the cell.

@@ -3,14 +3,14 @@
 //! A finding is not an error. It tells where the data was repaired, completed or left unexplained,
 //! so that a figure computed from the trace can be judged. Findings are sorted by kind.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
+use warnings::{Counted, Note, Spelling};
 
+use crate::error::one_line;
 use crate::finding::FindingKind;
-/// The `note` of a finding that counts nothing has these words, and then its code.
-const TOLD: &str = "how the file is read: ";
 
 /// Options for reading a trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,47 +31,78 @@ pub struct Example {
     pub detail: String,
 }
 
-/// All findings of one kind.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// What a finding is about.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Topic {
+    /// Rows or entries that are counted, described in the plural: [`FindingKind::note`], or a narrower case of it.
+    Rows(Cow<'static, str>),
+    /// The same, where the description names an option, which each front end spells in its own way.
+    RowsWithOption(Counted),
+    /// How a file was read. Such a finding counts nothing.
+    Note {
+        /// What the reader says.
+        note: Note,
+        /// The name of the option that the note is about, if it is not about a file.
+        option: Option<String>,
+    },
+}
+
+impl From<&'static str> for Topic {
+    fn from(rows: &'static str) -> Self {
+        Self::Rows(Cow::Borrowed(rows))
+    }
+}
+
+impl From<Counted> for Topic {
+    fn from(rows: Counted) -> Self {
+        Self::RowsWithOption(rows)
+    }
+}
+
+/// All occurrences of one oddity, or a note on how a file was read.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
     /// The kind.
     pub kind: FindingKind,
     /// Number of occurrences, at least 1.
     pub count: u64,
-    /// What was counted: [`FindingKind::note`], or a narrower case of it.
-    pub note: &'static str,
+    /// What was counted or noted.
+    pub topic: Topic,
     /// The first occurrence.
     pub example: Example,
 }
 
 impl Finding {
-    /// Whether it counts something. If not, its example says how a file was read.
+    /// Returns the note that says how a file was read; `None` if the finding counts something.
     #[must_use]
-    pub fn is_count(&self) -> bool {
-        !self.note.starts_with(TOLD)
+    pub const fn note(&self) -> Option<&Note> {
+        match &self.topic {
+            Topic::Note { note, .. } => Some(note),
+            Topic::Rows(_) | Topic::RowsWithOption(_) => None,
+        }
     }
 
-    /// Returns the stable code of the finding's note, or the name of its kind if it counts something. This is unstable.
+    /// Whether it counts something, and so has no note.
     #[must_use]
-    pub fn code(&self) -> &'static str {
-        self.note.strip_prefix(TOLD).unwrap_or(self.kind.name())
+    pub const fn is_count(&self) -> bool {
+        self.note().is_none()
     }
-}
 
-/// Returns the `note` of a finding for the life of the process. No note has a user's text, so there are few.
-fn interned(note: String) -> &'static str {
-    static NOTES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let mut notes = NOTES.lock().unwrap_or_else(PoisonError::into_inner);
-    notes.get(&*note).copied().unwrap_or_else(|| {
-        let note = &*note.leak();
-        notes.insert(note);
-        note
-    })
-}
+    /// Returns the stable code of the finding's note, or the name of its kind if it counts something.
+    #[must_use]
+    pub fn code(&self) -> String {
+        self.note().map_or_else(|| self.kind.name().to_owned(), Note::code)
+    }
 
-/// Returns the `note` of the findings that have this code, and count nothing.
-pub(crate) fn note_of_code(code: &str) -> &'static str {
-    interned(format!("{TOLD}{code}"))
+    /// Returns the description of what was counted, or the sentence of the note, for a front end.
+    #[must_use]
+    pub fn text(&self, spelling: Spelling) -> String {
+        match &self.topic {
+            Topic::Rows(rows) => rows.to_string(),
+            Topic::RowsWithOption(rows) => rows.text(spelling),
+            Topic::Note { note, .. } => one_line(&note.text(spelling)),
+        }
+    }
 }
 
 /// Number of rows read from one file.
@@ -83,19 +114,17 @@ pub struct FileRows {
     pub row_count: u64,
 }
 
-/// Report on a trace: what was read, and what is odd about it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+/// Report on a trace: what was read, and what is odd about it. Its serialised form is that of the trace cache.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Doctor {
     /// The files, in the order of reading.
     pub files: Vec<FileRows>,
     /// Findings in the order of their kinds. Each has a count of at least 1.
     pub findings: Vec<Finding>,
     /// Number of Kubernetes objects by kind, for kinds that are not read.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unread_kinds: BTreeMap<String, u64>,
     /// Files and folders that were found but not read, each with its format or the reason, if
     /// known.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unread_files: Vec<String>,
 }
 
@@ -103,40 +132,43 @@ pub struct Doctor {
 const NAMED_MAX: usize = 10;
 
 impl Doctor {
-    /// Returns one line for each kind of finding that is `wanted`, with its count and first
-    /// occurrence.
+    /// Returns the command line's text of each finding whose kind is `wanted`, with its count and first occurrence.
     #[must_use]
     pub fn lines(&self, wanted: impl Fn(FindingKind) -> bool) -> Vec<String> {
         let wanted = self.findings.iter().filter(|finding| wanted(finding.kind));
-        wanted.map(|finding| self.line(finding)).collect()
+        wanted.map(|finding| self.line(finding, Spelling::CommandLine)).collect()
     }
 
-    /// Returns the line of one of the findings. This is unstable.
+    /// Returns the line of one of the findings for a front end.
     #[must_use]
-    pub fn line(&self, finding: &Finding) -> String {
-        self.line_with(finding, finding.note)
-    }
-
-    /// Does the same with other words for what was counted.
-    pub(crate) fn line_with(&self, finding: &Finding, note: &str) -> String {
-        let Finding { kind, count, example: Example { file, line, detail }, .. } = finding;
-        if !finding.is_count() {
-            return format!("{file}: {detail}");
+    pub fn line(&self, finding: &Finding, spelling: Spelling) -> String {
+        let Finding { kind, count, topic, example: Example { file, line, detail } } = finding;
+        let text = finding.text(spelling);
+        if let Topic::Note { option, .. } = topic {
+            let option = option.as_deref().map(|option| spelling.option(option));
+            return format!("{}: {text}", option.as_ref().unwrap_or(file));
         }
         if *kind == FindingKind::UnreadFile {
-            return format!("{count} {note}: {}", self.unread_file_names());
+            return format!("{count} {text}: {}", self.unread_file_names());
         }
         if *kind == FindingKind::UnreadKind {
             // List every kind: one that is left out may be the one that matters.
             let kinds = self.unread_kinds.iter().map(|(kind, count)| format!("{count} {kind}"));
             let kinds: Vec<String> = kinds.collect();
-            return format!("{count} {note}: {}; the first {file}:{line}", kinds.join(", "));
+            return format!("{count} {text}: {}; the first {file}:{line}", kinds.join(", "));
         }
         if detail.starts_with(file.as_str()) {
             // The detail is an error message, which already names its place.
-            return format!("{count} {note}, the first {detail}");
+            return format!("{count} {text}, the first {detail}");
         }
-        format!("{count} {note}, the first {file}:{line}: {detail}")
+        format!("{count} {text}, the first {file}:{line}: {detail}")
+    }
+
+    /// Returns a report of only the findings that are `wanted`.
+    #[must_use]
+    pub fn only(mut self, wanted: impl Fn(&Finding) -> bool) -> Self {
+        self.findings.retain(wanted);
+        self
     }
 
     /// Lists the first unread files, and how many more there are.
@@ -161,27 +193,4 @@ impl Doctor {
     pub fn count(&self, kind: FindingKind) -> u64 {
         self.findings.iter().filter(|it| it.kind == kind && it.is_count()).map(|it| it.count).sum()
     }
-}
-
-/// For `#[serde(with)]` on a [`Doctor`], whose own form leaves out empty fields, which only JSON can tell.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(remote = "Doctor")]
-pub struct StoredDoctor {
-    files: Vec<FileRows>,
-    #[serde(serialize_with = "store_findings", deserialize_with = "findings")]
-    findings: Vec<Finding>,
-    unread_kinds: BTreeMap<String, u64>,
-    unread_files: Vec<String>,
-}
-
-fn store_findings<S: Serializer>(findings: &[Finding], serializer: S) -> Result<S::Ok, S::Error> {
-    let fields = |Finding { kind, count, note, example }| (kind, count, note, example);
-    serializer.collect_seq(findings.iter().cloned().map(fields))
-}
-
-fn findings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Finding>, D::Error> {
-    let stored = Vec::<(FindingKind, u64, String, Example)>::deserialize(deserializer)?;
-    let finding =
-        |(kind, count, note, example)| Finding { kind, count, note: interned(note), example };
-    Ok(stored.into_iter().map(finding).collect())
 }

@@ -2,13 +2,8 @@
 //! field.
 
 use std::fmt;
-use std::sync::OnceLock;
 
 pub use warnings::quoted;
-
-/// The formats that the message of [`TraceError::UnknownFormat`] lists. That released variant cannot get a field for
-/// them, and only the crate `traces` knows them.
-static KNOWN_FORMATS: OnceLock<String> = OnceLock::new();
 
 /// An error from reading a trace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,6 +12,8 @@ pub enum TraceError {
     UnknownFormat {
         /// The source as given.
         given: String,
+        /// The names of all formats.
+        known: Vec<&'static str>,
     },
     /// The source names a format, but lacks what the format needs.
     BadSource {
@@ -83,22 +80,12 @@ pub enum TraceError {
     },
 }
 
-impl TraceError {
-    /// Returns the error for a source that names none of the `known` formats, which are the same in every call.
-    pub fn unknown_format<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Self {
-        KNOWN_FORMATS
-            .get_or_init(|| known.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "));
-        Self::UnknownFormat { given: given.to_owned() }
-    }
-}
-
 impl fmt::Display for TraceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let message = match self {
-            Self::UnknownFormat { given } => match KNOWN_FORMATS.get() {
-                Some(known) => format!("unknown trace format in {given:?}; known are {known}"),
-                None => format!("unknown trace format in {given:?}"),
-            },
+            Self::UnknownFormat { given, known } => {
+                format!("unknown trace format in {given:?}; known are `{}`", known.join("`, `"))
+            }
             Self::BadSource { given, problem } => format!("trace {given:?}: {problem}"),
             Self::Unreadable { file, problem } => format!("{file}: {problem}"),
             Self::BrokenOff { file, line, problem } | Self::Row { file, line, problem } => {

@@ -2,9 +2,8 @@
 
 use warnings::{Note, Spelling};
 
-use crate::doctor::{Doctor, Example, FileRows, Finding, ReadOptions, note_of_code};
+use crate::doctor::{Doctor, Example, FileRows, Finding, ReadOptions, Topic};
 use crate::error::{TraceError, one_line};
-use crate::extended_doctor::{ExtendedDoctor, Notes, Told};
 use crate::finding::FindingKind;
 use crate::place::Place;
 
@@ -28,18 +27,17 @@ impl Tally {
 pub struct Examiner {
     options: ReadOptions,
     doctor: Doctor,
-    notes: Notes,
 }
 
 impl Examiner {
     /// Begins an empty report.
     pub fn new(options: ReadOptions) -> Self {
-        Self { options, doctor: Doctor::default(), notes: Notes::default() }
+        Self { options, doctor: Doctor::default() }
     }
 
     /// Goes on with a report.
-    pub fn of(ExtendedDoctor { doctor, notes }: ExtendedDoctor) -> Self {
-        Self { options: ReadOptions::default(), doctor, notes }
+    pub fn of(doctor: Doctor) -> Self {
+        Self { options: ReadOptions::default(), doctor }
     }
 
     /// Returns the options under which the trace is read.
@@ -54,7 +52,6 @@ impl Examiner {
 
     /// Takes over what the examiner of an attempt has found.
     pub fn absorb(&mut self, other: Self) {
-        self.notes.told.extend(other.notes.told);
         self.doctor.files.extend(other.doctor.files);
         self.doctor.findings.extend(other.doctor.findings);
         self.doctor.findings.sort_by_key(|finding| finding.kind);
@@ -63,17 +60,22 @@ impl Examiner {
     /// Takes over the findings about one of several files that form a table. Counts add up, and a note is said once.
     pub fn merge(&mut self, other: Self) {
         self.doctor.files.extend(other.doctor.files);
-        for finding in other.doctor.findings.into_iter().filter(Finding::is_count) {
+        let (counts, notes): (Vec<_>, Vec<_>) =
+            other.doctor.findings.into_iter().partition(Finding::is_count);
+        for finding in counts {
             let findings = &mut self.doctor.findings;
-            let is_same = |own: &&mut Finding| own.kind == finding.kind && own.note == finding.note;
+            let is_same =
+                |own: &&mut Finding| own.kind == finding.kind && own.topic == finding.topic;
             match findings.iter_mut().find(is_same) {
                 Some(own) => own.count += finding.count,
                 None => findings
                     .insert(findings.partition_point(|own| own.kind <= finding.kind), finding),
             }
         }
-        for told in other.notes.told {
-            self.tell_once(&told.example.file, told.note);
+        for Finding { topic, example, .. } in notes {
+            if let Topic::Note { note, .. } = topic {
+                self.tell_once(&example.file, note);
+            }
         }
     }
 
@@ -90,16 +92,14 @@ impl Examiner {
     fn add_note(&mut self, file: String, note: Note, option: Option<String>) {
         let kind = FindingKind::ImputedValue;
         let example = Example { file, line: 1, detail: one_line(&note.to_string()) };
-        let finding =
-            Finding { kind, count: 1, note: note_of_code(&note.code()), example: example.clone() };
+        let finding = Finding { kind, count: 1, topic: Topic::Note { note, option }, example };
         let at = self.doctor.findings.partition_point(|finding| finding.kind <= kind);
         self.doctor.findings.insert(at, finding);
-        self.notes.told.push(Told { example, note, option });
     }
 
     /// Says how a file is read, unless the same was said about another one.
     pub fn tell_once(&mut self, file: &str, note: Note) {
-        if self.notes.told.iter().all(|told| told.note != note) {
+        if self.doctor.findings.iter().all(|finding| finding.note() != Some(&note)) {
             self.tell(file, note);
         }
     }
@@ -113,22 +113,24 @@ impl Examiner {
         }
     }
 
-    /// Counts a narrower case of a kind of finding, which `note` describes in the plural.
+    /// Counts a narrower case of a kind of finding, which `rows` describes in the plural.
     pub fn remark(
         &mut self,
         kind: FindingKind,
-        note: &'static str,
+        rows: impl Into<Topic>,
         place: &Place,
         detail: impl FnOnce() -> String,
     ) {
-        self.record_as(kind, note, (&place.file, place.line), detail);
+        self.record_as(kind, rows.into(), (&place.file, place.line), detail);
     }
 
     /// Does the same as [`remark`](Self::remark) for all rows of a tally.
-    pub fn remark_all(&mut self, kind: FindingKind, note: &'static str, file: &str, tally: Tally) {
+    pub fn remark_all(&mut self, kind: FindingKind, rows: &'static str, file: &str, tally: Tally) {
         let Some((line, detail)) = tally.first else { return };
-        self.record_as(kind, note, (file, line), || detail);
-        let finding = self.doctor.findings.iter_mut().find(|it| it.kind == kind && it.note == note);
+        self.record_as(kind, rows.into(), (file, line), || detail);
+        let topic = Topic::from(rows);
+        let finding =
+            self.doctor.findings.iter_mut().find(|it| it.kind == kind && it.topic == topic);
         finding.into_iter().for_each(|it| it.count += tally.count - 1);
     }
 
@@ -231,36 +233,38 @@ impl Examiner {
         line: u64,
         detail: impl FnOnce() -> String,
     ) {
-        self.record_as(kind, kind.note(), (file, line), detail);
+        self.record_as(kind, kind.note().into(), (file, line), detail);
     }
 
     fn record_as(
         &mut self,
         kind: FindingKind,
-        note: &'static str,
+        topic: Topic,
         (file, line): (&str, u64),
         detail: impl FnOnce() -> String,
     ) {
         let findings = &mut self.doctor.findings;
-        if let Some(finding) = findings.iter_mut().find(|it| it.kind == kind && it.note == note) {
+        if let Some(finding) = findings.iter_mut().find(|it| it.kind == kind && it.topic == topic) {
             finding.count += 1;
             return;
         }
         let example = Example { file: file.to_owned(), line, detail: one_line(&detail()) };
         findings.insert(
             findings.partition_point(|it| it.kind <= kind),
-            Finding { kind, count: 1, note, example },
+            Finding { kind, count: 1, topic, example },
         );
     }
 
     /// Returns the report.
-    pub fn finish(self) -> ExtendedDoctor {
-        ExtendedDoctor::new(self.doctor, self.notes)
+    pub fn finish(self) -> Doctor {
+        self.doctor
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use warnings::Counted;
+
     use super::*;
 
     fn place(line: u64) -> Place {
@@ -323,6 +327,38 @@ mod tests {
             ]
         );
         assert_eq!(doctor.lines(|kind| kind == FindingKind::ClippedValue).len(), 1);
+    }
+
+    fn examined() -> Doctor {
+        let mut examiner = Examiner::new(ReadOptions::default());
+        examiner.tell("a --at b.csv", Note::LeadIn { hours: 3, arrival_count: 2 });
+        examiner.tell_of_option("at", Note::Moment { hours: 1.5 });
+        let place = Place { file: "tasks.csv".into(), line: 7 };
+        examiner.remark(FindingKind::WaitingTask, Counted::WaitingTasks, &place, || {
+            "task --x/0".to_owned()
+        });
+        examiner.finish()
+    }
+
+    #[test]
+    fn python_gets_its_own_names_of_options_and_the_users_text_as_it_is() {
+        let doctor = examined();
+        let line = |finding| doctor.line(finding, Spelling::Python);
+        let lines: Vec<String> = doctor.findings.iter().map(line).collect();
+
+        assert!(lines[0].starts_with("a --at b.csv: "), "{}", lines[0]);
+        assert!(lines[0].contains(r#"; warm_up="3h" leaves"#), "{}", lines[0]);
+        assert!(lines[1].starts_with("at: the tasks that run at 1.50 h"), "{}", lines[1]);
+        assert!(
+            lines[2]
+                .ends_with(r#"(start="recorded" packs them), the first tasks.csv:7: task --x/0"#)
+        );
+    }
+
+    #[test]
+    fn a_finding_has_the_code_of_its_note_or_else_of_its_kind() {
+        let codes: Vec<String> = examined().findings.iter().map(Finding::code).collect();
+        assert_eq!(codes, ["lead_in", "moment", "waiting_task"]);
     }
 
     #[test]

@@ -43,12 +43,8 @@ pub enum FindingKind {
     /// A pod that differs from its controller's template in requests, priority, tolerations or node
     /// selector. The pod's own values count.
     UnlikeTemplate,
-    /// A node that is cordoned or has taints that keep pods away. Not reported: all policies obey both.
-    UnseenTaint,
     /// A job with preferences that Borg's policies ignore.
     UnseenRule,
-    /// An extended resource. Not reported: all policies count it.
-    UnseenResource,
     /// A job with volumes that are not bound in the dump, which no policy models.
     UnmodelledVolume,
     /// A job with resource claims. No policy models dynamic resource allocation.
@@ -112,71 +108,7 @@ pub enum FindingKind {
     ExtraField,
 }
 
-/// The policies that a finding concerns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Concerns {
-    /// All policies.
-    Everyone,
-    /// Borg's policies, and others that ignore Kubernetes' own rules.
-    Borg,
-    /// Kubernetes' policies.
-    Kubernetes,
-}
-
 impl FindingKind {
-    /// Returns the policies that a finding of this kind concerns.
-    #[must_use]
-    pub const fn concerns(self) -> Concerns {
-        match self {
-            Self::UnseenTaint | Self::UnseenRule | Self::UnseenResource => Concerns::Borg,
-
-            Self::OrphanMachine
-            | Self::OrphanTask
-            | Self::OrphanMachineEvent
-            | Self::OrphanConstraint
-            | Self::ImpossibleEvent
-            | Self::TimeReversal
-            | Self::ImputedRow
-            | Self::MissingValue
-            | Self::ImputedValue
-            | Self::ClippedValue
-            | Self::SplitJob
-            | Self::MixedFlag
-            | Self::GatedPod
-            | Self::TerminatingPod
-            | Self::UnlikeTemplate
-            | Self::UnmodelledVolume
-            | Self::NodeWithoutPods
-            | Self::UnmodelledClaim
-            | Self::OtherScheduler
-            | Self::UnreadKind
-            | Self::RepeatedPart
-            | Self::RepeatedHeader
-            | Self::TitleLine
-            | Self::MissingColumn
-            | Self::MissingCapacity
-            | Self::UnlikelyAmount
-            | Self::WaitingTask
-            | Self::UnreadFile
-            | Self::RepeatedObject
-            | Self::RepeatedKey
-            | Self::UnknownField
-            | Self::MisspelledKind
-            | Self::MissingNode
-            | Self::AssumedCount
-            | Self::OtherRequest
-            | Self::SkippedRow
-            | Self::BrokenOffFile
-            | Self::AfterTheEnd
-            | Self::MissingTable
-            | Self::BeforeTheBeginning
-            | Self::MachineError
-            | Self::RecordedArrival
-            | Self::PartOfRun
-            | Self::ExtraField => Concerns::Everyone,
-        }
-    }
-
     /// Describes findings of this kind, in the plural.
     #[must_use]
     pub const fn note(self) -> &'static str {
@@ -198,9 +130,7 @@ impl FindingKind {
             Self::UnlikeTemplate => {
                 "pods that ask for something else than their template; what they ask for counts"
             }
-            Self::UnseenTaint => "nodes with taints or cordons, which Borg's policies do not see",
             Self::UnseenRule => "jobs with preferences that Borg's policies do not see",
-            Self::UnseenResource => "resources that Borg's policies do not count",
             Self::UnmodelledVolume => {
                 "jobs with volumes that are not bound in the dump, which are not modelled"
             }
@@ -213,9 +143,7 @@ impl FindingKind {
             Self::MissingColumn => "columns that are not there",
             Self::MissingCapacity => "machines without a capacity",
             Self::UnlikelyAmount => "implausible values, kept as written",
-            Self::WaitingTask => {
-                "tasks that wait at that moment and are left out (--start recorded packs them)"
-            }
+            Self::WaitingTask => "tasks that wait at that moment and are left out",
             Self::UnreadFile => "files that are not read",
             Self::RepeatedObject => "objects that are there more than once, counted once",
             Self::RepeatedKey => "keys that stand twice; the last one holds",
@@ -258,9 +186,7 @@ impl FindingKind {
             Self::GatedPod => "gated_pod",
             Self::TerminatingPod => "terminating_pod",
             Self::UnlikeTemplate => "unlike_template",
-            Self::UnseenTaint => "unseen_taint",
             Self::UnseenRule => "unseen_rule",
-            Self::UnseenResource => "unseen_resource",
             Self::UnmodelledVolume => "unmodelled_volume",
             Self::UnmodelledClaim => "unmodelled_claim",
             Self::OtherScheduler => "other_scheduler",

@@ -1,7 +1,6 @@
 //! The model of a workload, which readers make and the simulation replays.
 //!
-//! The crate knows no file format and opens no file. It is unstable: users take its types from the crate `traces`.
-//! Members of those types that only readers need are hidden from the documentation.
+//! The crate knows no file format and opens no file. The crate `traces` re-exports its main types.
 //!
 //! - [`history`]: a cell over time. [`submissions`] builds one from jobs whose tasks each run once.
 //! - [`keys`], [`kinship`], [`order`]: the identities of tasks, and how jobs are related.
@@ -9,7 +8,7 @@
 //! - [`catalogue`]: the machine types that can be rented.
 //! - [`events`], [`scale`]: events in the form and the units of Google's trace of 2011.
 //! - [`recorded`], [`sample`]: the state of a cell after such events, in a few figures.
-//! - [`doctor`], [`finding`], [`extended_doctor`]: describe what is odd about a trace, which the [`examiner`] collects.
+//! - [`doctor`], [`finding`]: describe what is odd about a trace, which the [`examiner`] collects.
 //! - [`error`], [`place`]: errors that name the file, the line and the field.
 
 pub mod catalogue;
@@ -17,7 +16,6 @@ pub mod doctor;
 pub mod error;
 pub mod events;
 pub mod examiner;
-pub mod extended_doctor;
 pub mod extra_columns;
 pub mod finding;
 pub mod history;
@@ -30,5 +28,4 @@ pub mod sample;
 pub mod scale;
 pub mod speeds;
 pub mod submissions;
-
 pub mod usage;

@@ -84,6 +84,7 @@ impl Scale {
 }
 
 impl Amounts {
+    /// Takes amounts that are in real units, and not on Google's scale.
     pub fn exact(
         cpu: Option<MilliCpu>,
         ram: Option<Bytes>,

@@ -4,12 +4,11 @@
 //! with a hash of its content, and is used only if all are unchanged. Whatever goes wrong with an entry makes it a miss.
 //!
 //! - `folder`: writes, reads and evicts entries.
-//! - `parsed`: what is stored of a trace. `files`, `buckets`: temporary files, for what is streamed.
+//! - `files`, `buckets`: temporary files, for what is streamed.
 
 mod buckets;
 mod files;
 mod folder;
-mod parsed;
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
@@ -25,7 +24,6 @@ use xxhash_rust::xxh3::xxh3_128;
 pub(crate) use self::buckets::Buckets;
 pub(crate) use self::files::{Block, Files};
 use self::folder::Folder;
-pub(crate) use self::parsed::ParsedCell;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::{TraceError, one_line};
 use traces_tables::input;

@@ -105,7 +105,7 @@ impl ReplayExport {
         Ok(export)
     }
 
-    /// Brings all rows so far to the disk, and returns the state from which [`ReplayExport::resume`] goes on. This is unstable.
+    /// Brings all rows so far to the disk, and returns the state from which [`ReplayExport::resume`] goes on.
     ///
     /// # Errors
     /// If a file cannot be written.
@@ -120,7 +120,7 @@ impl ReplayExport {
         })
     }
 
-    /// Goes on from a saved state, without the rows that came after it. This is unstable.
+    /// Goes on from a saved state, without the rows that came after it.
     ///
     /// # Errors
     /// If the folder no longer has the rows before it.
@@ -137,7 +137,7 @@ impl ReplayExport {
         })
     }
 
-    /// Writes how the replay schedules. This is unstable.
+    /// Writes how the replay schedules.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -150,7 +150,7 @@ impl ReplayExport {
         self.tables.write_settings(settings)
     }
 
-    /// Completes the next event of a task. This is unstable.
+    /// Completes the next event of a task.
     pub const fn run_ends(&mut self, task: TaskKey, end: RunEnd) {
         self.run_end = Some((task, end));
     }
@@ -171,7 +171,7 @@ impl ReplayExport {
         self.tables.machine(stamp(time_us), id, kind, &machine);
     }
 
-    /// Adds that a rented machine has come or gone. This is unstable.
+    /// Adds that a rented machine has come or gone.
     pub fn write_rental(
         &mut self,
         time_us: u64,

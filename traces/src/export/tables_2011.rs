@@ -109,7 +109,7 @@ impl TableWriter {
         Ok(tables)
     }
 
-    /// Brings all rows so far to the disk, and returns the state from which [`TableWriter::resume`] goes on. This is unstable.
+    /// Brings all rows so far to the disk, and returns the state from which [`TableWriter::resume`] goes on.
     ///
     /// # Errors
     /// If the tables cannot be written.
@@ -128,7 +128,7 @@ impl TableWriter {
         Ok(SavedTables { lengths, shift_us: self.shift_us, jobs, header })
     }
 
-    /// Goes on from a saved state, without the rows that came after it. This is unstable.
+    /// Goes on from a saved state, without the rows that came after it.
     ///
     /// # Errors
     /// If the folder no longer has the rows before it.
@@ -184,7 +184,7 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Writes that a rented machine has come or gone. This is unstable.
+    /// Writes that a rented machine has come or gone.
     ///
     /// # Errors
     /// If the table cannot be written.

@@ -61,16 +61,6 @@ pub(crate) const ALL: &[Format] = &[
     usage_extracts::BITBRAINS,
 ];
 
-/// Name and one-line description of each format.
-pub const FORMATS: &[(&str, &str)] = &{
-    let (mut all, mut at) = ([("", ""); ALL.len()], 0);
-    while at < all.len() {
-        all[at] = (ALL[at].name, ALL[at].about);
-        at += 1;
-    }
-    all
-};
-
 impl Format {
     /// Returns all formats.
     #[must_use]

@@ -67,7 +67,8 @@ pub(crate) fn without_format(source: &Source) -> TraceError {
 
 /// Returns the error that lists all formats.
 pub(crate) fn unknown_format(source: &Source) -> TraceError {
-    TraceError::unknown_format(&source.given, crate::formats::ALL.iter().map(|format| format.name))
+    let known = crate::formats::ALL.iter().map(|format| format.name).collect();
+    TraceError::UnknownFormat { given: source.given.clone(), known }
 }
 
 #[cfg(test)]
@@ -75,14 +76,15 @@ mod tests {
     use traces_model::doctor::ReadOptions;
     use traces_model::error::TraceError;
 
-    use crate::{FORMATS, load};
+    use crate::formats::ALL;
+    use crate::load;
 
     #[test]
     fn an_unknown_format_lists_the_known_ones() {
         for source in ["azure:x", "google-2011-4h:x"] {
             let error = load(source, ReadOptions::default()).unwrap_err();
-            assert_eq!(error, TraceError::UnknownFormat { given: source.to_owned() });
-            for (name, _) in FORMATS {
+            assert!(matches!(&error, TraceError::UnknownFormat { given, .. } if given == source));
+            for name in ALL.iter().map(|format| format.name) {
                 assert!(error.to_string().contains(&format!("`{name}`")), "{error}");
             }
         }

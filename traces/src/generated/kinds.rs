@@ -34,7 +34,7 @@ pub(super) struct Kind {
     pub classes: &'static [Class],
 }
 
-// These are not fields, because the fields are a part of each released workload's hash.
+// These are not fields, because the fields are a part of each workload's hash, which results store.
 impl Kind {
     /// Whether each job is a service.
     pub(super) fn has_services(&self) -> bool {

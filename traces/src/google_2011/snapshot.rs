@@ -52,7 +52,7 @@ const NOBODY: u32 = 0;
 /// Reports pending tasks, which a packing from scratch leaves out, to the doctor.
 pub(super) fn note_waiting(tasks: &[SnapshotTask], examiner: &mut Examiner) {
     for SnapshotTask { place, job, index, .. } in tasks.iter().filter(|task| !task.is_running) {
-        examiner.remark(FindingKind::WaitingTask, Counted::WaitingTasks.note(), place, || {
+        examiner.remark(FindingKind::WaitingTask, Counted::WaitingTasks, place, || {
             format!("task {job}/{index}")
         });
     }

@@ -18,7 +18,7 @@ fn rows(name: &str, tables: &[&str]) -> Option<(Rows, traces_model::doctor::Doct
     let source = Source::new(&source);
     let mut reader =
         Reader::new(&source, STRICT, HistoryOptions { reads_usage: true, ..Default::default() });
-    Some((read(&mut reader).unwrap().0, reader.examiner.finish().doctor))
+    Some((read(&mut reader).unwrap().0, reader.examiner.finish()))
 }
 
 #[test]

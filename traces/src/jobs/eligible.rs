@@ -56,7 +56,7 @@ impl EligibleColumn {
             Ok(None) => return Ok(()),
             Err(error) if needs_order(&error) => return Err(error),
             Err(TraceError::Field { problem, .. }) if !self.is_chosen => {
-                let rows = Counted::EligibleWithoutTime.note();
+                let rows = Counted::EligibleWithoutTime;
                 examiner.remark(FindingKind::MissingValue, rows, &records.place(), || problem);
                 return Ok(());
             }

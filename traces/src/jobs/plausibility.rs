@@ -59,7 +59,7 @@ pub(super) fn compare_duration(job: &JobRow, extra: &mut Extra<'_>) {
         let between = (i128::from(end) - i128::from(start)) / i128::from(SECOND_US);
         format!("job {} has {} s instead of {between} s{cause}", job.name, duration / SECOND_US)
     };
-    let rows = Counted::ContradictedDurations.note();
+    let rows = Counted::ContradictedDurations;
     extra.examiner.remark(FindingKind::UnlikelyAmount, rows, &extra.records.place(), detail);
 }
 

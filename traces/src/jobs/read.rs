@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cell::{Band, Priority};
+use traces_model::doctor::Topic;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
@@ -125,7 +126,7 @@ impl Jobs {
         &self,
         examiner: &mut Examiner,
         kind: FindingKind,
-        rows: &'static str,
+        rows: impl Into<Topic>,
         job: &JobRow,
     ) {
         examiner.remark(kind, rows, &self.place(job), || format!("job {}", job.name));

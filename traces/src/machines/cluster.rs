@@ -74,8 +74,7 @@ pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>
         added.map_err(|problem| source.error(format!("--cluster {problem}")))?;
     }
     if let Some(path) = &source.reading.catalogue {
-        let catalogue =
-            Catalogue::read_with(path, &source.table_options(reader.examiner.options()))?;
+        let catalogue = Catalogue::read(path, &source.table_options(reader.examiner.options()))?;
         // Readers look for partitions and features on every machine, and `--slurm-conf` can add features.
         let listed = catalogue.types.iter().map(|listed| &listed.machine);
         let needs_attributes = source.reading.slurm_conf.is_some()

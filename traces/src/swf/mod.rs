@@ -4,7 +4,7 @@
 //! a [`History`] of machines, and of jobs with a task for each
 //! processor. A job gets all its processors at once or none, for as long as it ran. How long it
 //! waited for them was a decision of the recorded scheduler, which no policy sees. As a
-//! [pool](crate::pooled_history), it has one machine, and one task for each job.
+//! [pool](crate::reading::MachineForm::Pooled), it has one machine, and one task for each job.
 //!
 //! All jobs have one priority, that of production: nobody shares or takes away a processor.
 //!

@@ -73,8 +73,7 @@ fn curves(history: &History) -> Vec<String> {
 }
 
 fn told(history: &History) -> Vec<Note> {
-    let doctor = history.extended_doctor();
-    doctor.findings.iter().filter_map(|finding| doctor.note(finding).cloned()).collect()
+    history.doctor.findings.iter().filter_map(|finding| finding.note().cloned()).collect()
 }
 
 fn doubts(history: &History) -> Vec<String> {
@@ -464,17 +463,18 @@ fn a_long_gap_in_a_regular_series_is_not_covered() {
 }
 
 #[test]
-fn an_unknown_unit_is_an_error_unless_release_0_5_read_the_table() {
-    let columns = "usage.cpu=CPU_MHz";
-    let whole =
-        read(&[("u.csv", "id,time,CPU (MHz),ram\nshop,0,2,1Gi\nmail,0,2,1Gi")], columns).unwrap();
-    assert_eq!(doubts(&whole), ["unknown_unit"]);
+fn an_unknown_unit_is_an_error_until_the_user_states_one() {
+    let whole = "id,time,CPU (MHz),ram\nshop,0,2,1Gi";
+    for rows in [whole, "id,time,CPU (MHz)\nshop,0,2"] {
+        let error = read(&[("u.csv", rows)], "usage.cpu=CPU_MHz").unwrap_err();
+        assert!(
+            error.contains(r#"the unit "MHz" of the column "CPU (MHz)" is not understood"#),
+            "{error}"
+        );
+    }
 
-    let error = read(&[("u.csv", "id,time,CPU (MHz)\nshop,0,2")], columns).unwrap_err();
-    assert!(
-        error.contains(r#"the unit "MHz" of the column "CPU (MHz)" is not understood"#),
-        "{error}"
-    );
+    let history = read(&[("u.csv", whole)], "usage.cpu=CPU_MHz:cores").unwrap();
+    assert_eq!(curves(&history)[0], "0:2000/1024");
 }
 
 #[test]

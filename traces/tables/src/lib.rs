@@ -1,6 +1,6 @@
 //! Reads users' files and tables, however a program or a spreadsheet saved them.
 //!
-//! The crate knows no trace format. It is unstable: only the readers in the crate `traces` use it.
+//! The crate knows no trace format. Only the readers in the crate `traces` use it.
 //! Each module builds on the ones before it:
 //!
 //! - [`rows`]: values, names and limits that all tables share.

@@ -220,8 +220,6 @@ pub enum Note {
     Moment { hours: f64 },
     /// A packing does not know which jobs of such a trace are services.
     ProductionAsServices,
-    /// The trace is replayed in stretches.
-    Stretches,
     /// Nobody knows which nodes could run some pods of Kubernetes. `first` is a sentence about one of them.
     UnmodelledPods { cause: UnmodelledCause, pod_count: usize, first: String, is_recording: bool },
 }

@@ -269,7 +269,6 @@ impl Note {
             Self::ProductionAsServices => &[
                 "a packing takes the production jobs for its services, whatever `service` and `gang` say",
             ],
-            Self::Stretches => &["it lasts more than a day, so it is replayed in stretches"],
             Self::UnmodelledPods { cause, is_recording, .. } => &[
                 if *is_recording {
                     "only the recorded node is known to suit {pod_count:pod} "

@@ -12,7 +12,7 @@ use crate::daemon::may_run;
 
 pub(crate) const CONTROL_PLANE: [&str; 3] = ["control-plane", "master", "controlplane"];
 
-/// Whether a node runs the control plane or its etcd. This is unstable.
+/// Whether a node runs the control plane or its etcd.
 #[must_use]
 pub fn is_control_plane(node: &Node) -> bool {
     let mut roles =
@@ -26,7 +26,7 @@ pub(crate) fn is_virtual(node: &Node) -> bool {
     has("eks.amazonaws.com/compute-type", "fargate") || has("type", "virtual-kubelet")
 }
 
-/// The part of a cluster that stays as it is. This is unstable.
+/// The part of a cluster that stays as it is.
 #[derive(Debug, Default)]
 pub struct Kept {
     /// The nodes, each with the reason.

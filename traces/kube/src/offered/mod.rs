@@ -25,7 +25,7 @@ use self::kept::{Kept, is_control_plane, is_virtual};
 use self::pools::{ARCH, keys_read_by};
 use super::node::unsigned;
 
-/// What a catalogue offers to a cluster. This is unstable.
+/// What a catalogue offers to a cluster.
 #[derive(Debug)]
 pub struct Offering {
     /// The offers, in the order of the catalogue.
@@ -44,7 +44,7 @@ pub struct Offering {
     pub avoided: BTreeMap<JobId, Vec<(String, String)>>,
 }
 
-/// A type in one pool and zone. This is unstable.
+/// A type in one pool and zone.
 #[derive(Clone, Debug)]
 pub struct OfferedNode {
     /// The node as it would join the cluster.

@@ -205,7 +205,7 @@ const POD_METADATA: Rule = Fields(&[
 const NAMED: Rule = Fields(&[("name", Name), ("namespace", Name)]);
 const LABELLED: Rule = Fields(&[("name", Name), ("labels", Labels), ("annotations", Annotations)]);
 
-/// A kind of object that a recording has. This is unstable.
+/// A kind of object that a recording has.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordedKind {
     /// The `apiVersion` of its objects.
@@ -217,7 +217,7 @@ pub struct RecordedKind {
     fields: &'static [(&'static str, Rule)],
 }
 
-/// All kinds that a recording has. This is unstable.
+/// All kinds that a recording has.
 pub const RECORDED_KINDS: [RecordedKind; 7] = [
     RecordedKind {
         api_version: "v1",
@@ -289,7 +289,7 @@ pub(super) fn is_recorded(kind: &str) -> bool {
 /// Numbers of up to this many digits are not hashed, because node affinity compares them. An account's id is longer.
 const DIGIT_COUNT_MAX: usize = 9;
 
-/// Reduces objects to the fields that a replay reads. This is unstable.
+/// Reduces objects to the fields that a replay reads.
 #[derive(Debug, Default)]
 pub struct Redaction {
     /// With a salt, names and labels are hashed. Equal texts stay equal, so that selectors match as before.

@@ -10,10 +10,10 @@ use traces_model::error::quoted;
 
 use crate::tree::{Spot, Tree};
 
-/// The version in the first line of a recording. This is unstable.
+/// The version in the first line of a recording.
 pub const RECORDING_VERSION: i64 = 1;
 
-/// The `type` of a line in a recording. This is unstable.
+/// The `type` of a line in a recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum LineType {

@@ -19,7 +19,7 @@ use crate::objects::Reading;
 use crate::offered::kept::is_virtual;
 use crate::unmodelled::Unmodelled;
 
-/// A pod that has not ended. This is unstable.
+/// A pod that has not ended.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MirroredPod {
     /// `NAMESPACE/NAME`.
@@ -59,7 +59,7 @@ impl MirroredPod {
     }
 }
 
-/// What has changed in a [`Mirror`]. This is unstable.
+/// What has changed in a [`Mirror`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
     /// Nodes or namespaces, for which a new cell is needed.
@@ -76,7 +76,7 @@ struct Known {
     is_listed: bool,
 }
 
-/// The objects of a cluster, kept current from its watches. This is unstable.
+/// The objects of a cluster, kept current from its watches.
 #[derive(Debug, Default)]
 pub struct Mirror {
     known: BTreeMap<Identity, Known>,

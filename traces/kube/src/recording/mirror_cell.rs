@@ -41,7 +41,7 @@ struct SpecKey {
     is_terminating: bool,
 }
 
-/// A cell that grows. Its tasks have no places, which are the scheduler's to keep. This is unstable.
+/// A cell that grows. Its tasks have no places, which are the scheduler's to keep.
 #[derive(Debug)]
 pub struct MirrorCell {
     cell: Cell,

@@ -62,7 +62,7 @@ struct Pools<'a> {
     recording: &'a Recording,
 }
 
-/// Makes the worker nodes of a recording rentable, and adds spare nodes. Any other history stays as it is. This is unstable.
+/// Makes the worker nodes of a recording rentable, and adds spare nodes. Any other history stays as it is.
 ///
 /// # Errors
 /// If the recording has no healthy worker.
@@ -103,7 +103,7 @@ pub fn rent_from_pools(history: &mut History) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Whether a history is a recording with nodes that their provider may take away. This is unstable.
+/// Whether a history is a recording with nodes that their provider may take away.
 #[must_use]
 pub fn has_spot_nodes(history: &History) -> bool {
     history.cell.kube.as_ref().is_some_and(|kube| kube.nodes.iter().any(is_spot))

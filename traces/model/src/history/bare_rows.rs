@@ -11,13 +11,13 @@ use cell::{Machine, MachineId};
 use crate::history::History;
 
 impl History {
-    /// Returns the ranges of machines that lack their attributes, ascending. The row before a range has them. This is unstable.
+    /// Returns the ranges of machines that lack their attributes, ascending. The row before a range has them.
     #[must_use]
     pub fn bare_rows(&self) -> &[Range<usize>] {
         &self.log.bare_rows
     }
 
-    /// Returns a machine with the attributes, the type and the terms of this one. Only its name may differ. This is unstable.
+    /// Returns a machine with the attributes, the type and the terms of this one. Only its name may differ.
     #[must_use]
     pub fn machine_model(&self, machine: MachineId) -> &Machine {
         let row = machine.index();
@@ -28,12 +28,12 @@ impl History {
         }
     }
 
-    /// Iterates over the machines that are not bare. These have all the types and terms of the cell. This is unstable.
+    /// Iterates over the machines that are not bare. These have all the types and terms of the cell.
     pub fn machine_models(&self) -> impl Iterator<Item = &Machine> {
         self.complete_rows().map(|row| &self.cell.machines[row])
     }
 
-    /// Gives each bare machine its attributes. This is unstable.
+    /// Gives each bare machine its attributes.
     pub fn complete_machines(&mut self) {
         for rows in std::mem::take(&mut self.log.bare_rows).iter() {
             let attributes = self.cell.machines[rows.start - 1].attributes.clone();

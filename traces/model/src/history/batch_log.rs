@@ -68,7 +68,7 @@ pub struct BatchLog {
     /// The [machines without attributes](History::bare_rows). A history that is written to a file has none.
     #[serde(skip)]
     pub bare_rows: Arc<[Range<usize>]>,
-    /// The extra columns of a job table. A history that is written to a file has none. This is unstable.
+    /// The extra columns of a job table. A history that is written to a file has none.
     #[serde(skip)]
     pub extra_columns: Arc<ExtraColumns>,
 }
@@ -262,7 +262,7 @@ impl History {
     }
 
     /// Whether the tasks of a job are replicas of a service: the trace says so, or they are among several production tasks
-    /// that are neither a gang nor pinned. This is unstable.
+    /// that are neither a gang nor pinned.
     #[must_use]
     pub fn is_service(&self, id: JobId) -> bool {
         let job = self.cell.job(id);
@@ -279,7 +279,7 @@ impl History {
             || self.log.services.contains(&original_job(key.job))
     }
 
-    /// Makes a job of each task that is in no gang, for schedulers that take every job for one. This is unstable.
+    /// Makes a job of each task that is in no gang, for schedulers that take every job for one.
     pub fn split_beside_gangs(&mut self) {
         let terms = Arc::clone(&self.log.terms);
         if self.gangs && !terms.is_empty() {

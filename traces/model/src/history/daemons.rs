@@ -22,6 +22,7 @@ pub struct Daemon {
 }
 
 impl History {
+    /// Returns the tasks that are tied to one machine, each with the time in which it exists.
     pub fn daemons(&self) -> Vec<Daemon> {
         let mut all = BTreeMap::new();
         for (number, (id, _, task)) in (0..).zip(self.cell.tasks()) {
@@ -121,7 +122,7 @@ impl History {
 }
 
 /// Gives a recording whose machines were removed or cloned the matching nodes and daemons. `copies` has the new rows of each
-/// old row. Any other history stays as it is. This is unstable.
+/// old row. Any other history stays as it is.
 pub fn follow_copied_nodes(history: &mut History, copies: &[Vec<MachineId>]) {
     let Some(kube) = history.cell.kube.as_deref_mut() else { return };
     let Some(recording) = &mut kube.live.recording else { return };

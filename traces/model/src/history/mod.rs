@@ -23,7 +23,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::doctor::Doctor;
 use crate::examiner::Examiner;
-use crate::extended_doctor::{ExtendedDoctor, Notes};
 pub use crate::history::batch_log::{
     BatchLog, DividedRow, JobTerms, PodStart, ReplacementPod, ServiceRow, Start,
 };
@@ -84,7 +83,7 @@ pub struct History {
     /// Whether all tasks of a job get places at once or not at all, unless its [terms](History::terms) say otherwise.
     pub gangs: bool,
     /// The real nodes, if the cell has one machine for all their processors, and one task for each job: see
-    /// `traces::pooled_history`.
+    /// `traces::reading::MachineForm::Pooled`.
     pub nodes: Arc<[cell::Machine]>,
     /// Placements and evictions by the recorded scheduler, by time, if the trace has them. No policy
     /// sees them.
@@ -106,8 +105,6 @@ pub struct History {
     pub sha256: String,
     /// Number of each job's first task.
     first_numbers: Vec<TaskNumber>,
-    /// The notes behind the findings of `doctor`.
-    notes: Notes,
     /// What is known of the whole trace, if the history has only some of its jobs.
     whole: Option<pieces::Whole>,
 }
@@ -288,28 +285,16 @@ impl History {
             holds_never_ran: false,
             generator: None,
             doctor: Doctor::default(),
-            notes: Notes::default(),
             whole: None,
             sha256: String::new(),
         }
     }
 
-    /// Returns the report on the trace with the values of its notes.
-    #[must_use]
-    pub fn extended_doctor(&self) -> ExtendedDoctor {
-        ExtendedDoctor::new(self.doctor.clone(), self.notes.clone())
-    }
-
-    /// Replaces the report on the trace.
-    pub fn set_doctor(&mut self, extended: ExtendedDoctor) {
-        (self.doctor, self.notes) = (extended.doctor, extended.notes);
-    }
-
     /// Adds to the report on the trace.
     pub fn examine(&mut self, add: impl FnOnce(&mut Examiner)) {
-        let mut examiner = Examiner::of(self.extended_doctor());
+        let mut examiner = Examiner::of(std::mem::take(&mut self.doctor));
         add(&mut examiner);
-        self.set_doctor(examiner.finish());
+        self.doctor = examiner.finish();
     }
 
     /// Returns the number of each job's first task.

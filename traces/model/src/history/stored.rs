@@ -10,9 +10,7 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::doctor::{Doctor, StoredDoctor};
-use crate::extended_doctor::Notes;
-
+use crate::doctor::Doctor;
 use crate::history::pieces::Whole;
 use crate::history::{Act, BatchLog, Decision, Family, History, Life, Outside, TaskNumber};
 use crate::kinship::Kinship;
@@ -42,11 +40,9 @@ pub struct StoredHistory {
     dependencies: BTreeMap<u64, Vec<u64>>,
     holds_never_ran: bool,
     generator: Option<String>,
-    #[serde(with = "StoredDoctor")]
     doctor: Doctor,
     sha256: String,
     first_numbers: Vec<TaskNumber>,
-    notes: Notes,
     #[serde(skip)]
     whole: Option<Whole>,
 }

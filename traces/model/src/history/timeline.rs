@@ -133,7 +133,7 @@ impl History {
         Timeline::of(self).arrives_us
     }
 
-    /// Returns when each task arrives and ends if nobody waits; `u64::MAX` for never. This is unstable.
+    /// Returns when each task arrives and ends if nobody waits; `u64::MAX` for never.
     #[must_use]
     pub fn unhindered_us(&self) -> Vec<(u64, u64)> {
         let Timeline { arrives_us, ends_us, .. } = Timeline::of(self);

@@ -29,6 +29,7 @@ pub struct Usage {
     windows: BTreeMap<u64, Vec<(TaskKey, [u32; 2])>>,
     /// The mean of each task over its windows.
     means: BTreeMap<TaskKey, [u32; 2]>,
+    /// Readings that are finer than windows, by job.
     pub fragments: Fragments,
     /// The usage of a workload that has curves instead of windows.
     #[serde(default)]
@@ -41,10 +42,12 @@ pub struct Usage {
     curves_of_windows: OnceLock<Curves>,
 }
 
-/// The recorded start of a batch task, which also holds for the later tasks of its job that have none. This is unstable.
+/// The recorded start of a batch task, which also holds for the later tasks of its job that have none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RecordedStart {
+    /// The task.
     pub task: TaskKey,
+    /// Its start on the trace's clock.
     pub at_us: u64,
 }
 
@@ -115,6 +118,7 @@ impl Usage {
             .flat_map(|(&window, tasks)| tasks.iter().map(move |it| (window, it.0, it.1)))
     }
 
+    /// Takes the rows of a table in any order: a window, a task, and its CPU and memory in parts of one.
     pub fn of_parts(rows: impl Iterator<Item = (u64, TaskKey, [u32; 2])>) -> Self {
         let mut usage = Self::default();
         rows.for_each(|(window, task, used)| {
@@ -141,21 +145,24 @@ impl Usage {
         Self { windows, means, ..Self::default() }
     }
 
+    /// Replaces the fragments.
     pub fn with_fragments(self, fragments: Fragments) -> Self {
         Self { fragments, ..self }
     }
 
+    /// Takes the curves of a workload that has no windows.
     pub fn of_curves(curves: Curves) -> Self {
         Self { curves: curves.sorted(), ..Self::default() }
     }
 
+    /// Replaces the recorded starts, which may come in any order.
     pub fn with_starts(self, mut starts: Vec<RecordedStart>) -> Self {
         starts.sort_unstable();
         starts.shrink_to_fit();
         Self { starts, ..self }
     }
 
-    /// Returns the time at which a batch task's curve describes its start; `None` for other tasks. This is unstable.
+    /// Returns the time at which a batch task's curve describes its start; `None` for other tasks.
     #[must_use]
     pub fn recorded_start_us(&self, task: TaskKey) -> Option<u64> {
         let next = self.starts.partition_point(|start| start.task <= task);
@@ -163,13 +170,13 @@ impl Usage {
         (last.task.job == task.job).then_some(last.at_us)
     }
 
-    /// Whether the usage was given as curves, and not as a trace's own table of windows. This is unstable.
+    /// Whether the usage was given as curves, and not as a trace's own table of windows.
     #[must_use]
     pub fn has_curves(&self) -> bool {
         !self.curves.is_empty()
     }
 
-    /// Returns the usage of a task by ascending time, which is empty if the task has no rows. This is unstable.
+    /// Returns the usage of a task by ascending time, which is empty if the task has no rows.
     #[must_use]
     pub fn curve(&self, task: TaskKey) -> Curve<'_> {
         if self.has_curves() {
@@ -179,7 +186,6 @@ impl Usage {
     }
 
     /// Returns the time of the first measurement in a curve. A curve of windows begins earlier, with the task's mean.
-    /// This is unstable.
     #[must_use]
     pub fn measured_from_us(&self, task: TaskKey) -> TimeUs {
         let is_in_first_window = self
@@ -252,8 +258,7 @@ impl Usage {
         self.means.len()
     }
 
-    /// Returns the mean milli-CPU and the peak bytes of a task's curve in a window that may begin at any time. This is
-    /// unstable.
+    /// Returns the mean milli-CPU and the peak bytes of a task's curve in a window that may begin at any time.
     #[must_use]
     pub fn in_window_from(&self, task: TaskKey, from_us: TimeUs) -> Option<[u64; 2]> {
         let window = summarize(self.curves.of(task), from_us, from_us.saturating_add(WINDOW_US))?;

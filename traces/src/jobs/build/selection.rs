@@ -1,5 +1,6 @@
 //! Decides which rows become jobs, and counts their tasks before any task is made.
 
+use traces_model::doctor::Topic;
 use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
@@ -98,11 +99,9 @@ pub(super) fn select(
 fn report_without_room(jobs: &Jobs, job: &JobRow, examiner: &mut Examiner) {
     let kind = FindingKind::OrphanConstraint;
     match &job.gpu_type {
-        Some(name) => {
-            examiner.remark(kind, Counted::UnknownGpuTypes.note(), &jobs.place(job), || {
-                format!("job {} for {}", job.name, quoted(name))
-            })
-        }
+        Some(name) => examiner.remark(kind, Counted::UnknownGpuTypes, &jobs.place(job), || {
+            format!("job {} for {}", job.name, quoted(name))
+        }),
         None => jobs.remark(examiner, kind, "jobs of partitions without machines, left out", job),
     }
 }
@@ -141,20 +140,23 @@ fn report_division(
     division: &Division,
     examiner: &mut Examiner,
 ) {
-    let mut remark = |kind, rows| jobs.remark(examiner, kind, rows, job);
+    let mut remark = |kind, rows: Topic| jobs.remark(examiner, kind, rows, job);
     let Division { parts, adjustment } = division;
     let milli_cpu = parts[parts.len() - 1].each[CPU];
     let fills_nodes = || room.sizes.iter().any(|(size, _)| size.cpu.0 == milli_cpu);
     if job.nodes > 1 && job.hosts > 0 && job.milli_gpu == 0 && !fills_nodes() {
-        remark(FindingKind::SplitJob, DIVIDED_EVENLY);
+        remark(FindingKind::SplitJob, DIVIDED_EVENLY.into());
     }
     match adjustment {
-        Some(Adjustment::Spread) => remark(FindingKind::SplitJob, SPREAD),
+        Some(Adjustment::Spread) => remark(FindingKind::SplitJob, SPREAD.into()),
         Some(Adjustment::Reduced) => {
-            remark(FindingKind::ClippedValue, Counted::ReducedToGpuType.note())
+            remark(FindingKind::ClippedValue, Counted::ReducedToGpuType.into())
         }
         None if Part::count_all(parts) > u64::from(job.nodes) => {
-            remark(FindingKind::SplitJob, "jobs that are larger than a node, and span nodes");
+            remark(
+                FindingKind::SplitJob,
+                "jobs that are larger than a node, and span nodes".into(),
+            );
         }
         None => {}
     }

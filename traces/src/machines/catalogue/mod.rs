@@ -11,7 +11,6 @@ use traces_model::catalogue::{Listed, price_of, set_machines};
 use traces_model::doctor::Doctor;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
-use traces_model::extended_doctor::{ExtendedDoctor, Notes};
 use traces_model::history::{History, What};
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::TableOptions;
@@ -35,7 +34,6 @@ pub struct Catalogue {
     pub types: Vec<Listed>,
     /// What there is to say about the file.
     pub doctor: Doctor,
-    notes: Notes,
     sha256: String,
 }
 
@@ -44,25 +42,16 @@ impl Catalogue {
     ///
     /// # Errors
     /// If it cannot be read, has no row, or a value is wrong.
-    pub fn read(path: &str) -> Result<Self, TraceError> {
-        Self::read_with(path, &TableOptions::default())
-    }
-
-    /// Does the same as [`Catalogue::read`] under the user's options. This is unstable.
-    ///
-    /// # Errors
-    /// As [`Catalogue::read`].
-    pub fn read_with(path: &str, options: &TableOptions) -> Result<Self, TraceError> {
+    pub fn read(path: &str, options: &TableOptions) -> Result<Self, TraceError> {
         let file = InputFile::read(&input::path(path))?;
         let mut examiner = Examiner::new(options.read);
         let types = table::read(&file, options, &mut examiner)?;
         let mut hash = InputHash::default();
         hash.add("catalogue", &file);
-        let ExtendedDoctor { doctor, notes, .. } = examiner.finish();
-        Ok(Self { types, doctor, notes, sha256: hash.finish() })
+        Ok(Self { types, doctor: examiner.finish(), sha256: hash.finish() })
     }
 
-    /// Warns of a cell's jobs that miss a type only because a GB is less than a GiB. This is unstable.
+    /// Warns of a cell's jobs that miss a type only because a GB is less than a GiB.
     #[must_use]
     pub fn size_warning(&self, cell: &Cell) -> Option<Note> {
         let machines = self.types.iter().map(|listed| &listed.machine);
@@ -141,7 +130,7 @@ impl Catalogue {
         let mut hash = InputHash::default();
         hash.add(&history.sha256, &InputFile::of("", self.sha256.as_bytes()));
         history.sha256 = hash.finish();
-        let own = Examiner::of(ExtendedDoctor::new(self.doctor, self.notes));
+        let own = Examiner::of(self.doctor);
         history.examine(|examiner| examiner.absorb(own));
     }
 }

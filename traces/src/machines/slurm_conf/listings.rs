@@ -2,6 +2,7 @@
 //!
 //! Source: sinfo(1), scontrol(1).
 
+use traces_model::doctor::Topic;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
@@ -213,29 +214,29 @@ pub(crate) fn check_row(
             &format!("stands for nodes of several sizes; run `{COMMAND}`"),
         ));
     }
-    let mut remark = |kind, rows, field| {
+    let mut remark = |kind, rows: Topic, field| {
         examiner.remark(kind, rows, &records.place(), || mapping.value(records, field).quoted())
     };
     if text(PARTITION).is_empty() && mapping.column_name(records, PARTITION) == SCONTROL_PARTITIONS
     {
         remark(
             FindingKind::OrphanMachine,
-            "nodes that are in no partition or do not exist yet, left out",
+            "nodes that are in no partition or do not exist yet, left out".into(),
             NAME,
         );
         return Ok(false);
     }
     if text(NAME).is_empty() && text(CPU) == "0" {
-        remark(FindingKind::OrphanMachine, "partitions without nodes, left out", PARTITION);
+        remark(FindingKind::OrphanMachine, "partitions without nodes, left out".into(), PARTITION);
         return Ok(false);
     }
 
     let is_long_format = records.rows.names().iter().any(|name| name == "AVAIL_FE");
 
     for (is_so, field, rows) in [
-        (is_long_format && text(RAM).len() == 6, RAM, CUT_MEMORY),
-        (text(RAM) == "1", RAM, Counted::UnstatedMemory.note()),
-        (gres::gpus(&text(GRES)).any(|item| item.stated_count.is_none()), GRES, CUT_GRES),
+        (is_long_format && text(RAM).len() == 6, RAM, Topic::from(CUT_MEMORY)),
+        (text(RAM) == "1", RAM, Counted::UnstatedMemory.into()),
+        (gres::gpus(&text(GRES)).any(|item| item.stated_count.is_none()), GRES, CUT_GRES.into()),
     ] {
         if is_so {
             remark(FindingKind::UnlikelyAmount, rows, field);

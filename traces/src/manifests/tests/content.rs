@@ -20,7 +20,6 @@ fn nodes_are_machines() {
     assert_eq!(said(&trace, FindingKind::NodeWithoutPods), "Node n1");
     assert_eq!(kube.nodes[1].allocatable.scalar["nvidia.com/gpu"], 2);
     assert_eq!(kube.nodes[1].taints[0].key, "own");
-    assert_eq!(trace.doctor.count(FindingKind::UnseenTaint), 0);
     assert_eq!(trace.doctor.row_count(), 3);
     assert_eq!(kube.namespaces["default"]["kubernetes.io/metadata.name"], "default");
 }
@@ -66,8 +65,8 @@ spec:
     assert!(trace.cell.jobs[0].different_machines);
     let count = |kind| trace.doctor.count(kind);
     assert_eq!(count(FindingKind::UnmodelledVolume), 1);
-    // Every policy counts huge pages and host ports.
-    assert_eq!([FindingKind::UnseenResource, FindingKind::UnseenRule].map(count), [0, 0]);
+    // Every policy counts host ports.
+    assert_eq!(count(FindingKind::UnseenRule), 0);
 
     let nothing = read(&[pod_without_requests("p", "")]);
     let limit = nothing.cell.jobs[0].tasks[0].limit;
@@ -313,7 +312,6 @@ fn gpus_in_annotations_count_for_policies_that_know_gpus() {
     assert_eq!(trace.doctor.count(FindingKind::OtherRequest), 3);
     let first = "Pod/default/a: 300 thousandths of a GPU, which only GPU policies count";
     assert_eq!(said(&trace, FindingKind::OtherRequest), first);
-    assert_eq!(trace.doctor.count(FindingKind::UnseenResource), 0);
 }
 
 #[test]

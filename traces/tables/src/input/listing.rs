@@ -166,7 +166,7 @@ mod tests {
         let folder = folder_with(files);
         let mut examiner = Examiner::new(ReadOptions::default());
         let found = documents(folder.path(), reach, &mut examiner).unwrap();
-        let mut doctor = examiner.finish().doctor;
+        let mut doctor = examiner.finish();
         for file in &mut doctor.unread_files {
             *file = file.replace(&format!("{}/", folder.path().display()), "");
         }

@@ -30,6 +30,7 @@ use warnings::{Counted, Note};
 
 use self::mapping::{Doubts, Mapping};
 pub use self::schema::{Field, KnownLayout, Schema, is_known, words};
+use traces_model::doctor::Topic;
 use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
@@ -276,7 +277,7 @@ impl<'a> Table<'a> {
         let mut has_kept_row = false;
         let mut ambiguous = None;
         records.for_each(examiner, |records, examiner| {
-            let leave_out = |examiner: &mut Examiner, rows, column: usize| {
+            let leave_out = |examiner: &mut Examiner, rows: Topic, column: usize| {
                 let detail = || records.rows.get(column).quoted();
                 examiner.remark(FindingKind::TitleLine, rows, &records.place(), detail);
                 Ok(())
@@ -286,13 +287,13 @@ impl<'a> Table<'a> {
                 return Ok(());
             }
             if let Some(filter) = filters.iter().find(|filter| !filter.keeps(records)) {
-                return leave_out(examiner, Counted::ExcludedRows.note(), filter.column);
+                return leave_out(examiner, Counted::ExcludedRows.into(), filter.column);
             }
             has_kept_row = true;
             let leave_out_total = |examiner: &mut Examiner| {
                 leave_out(
                     examiner,
-                    totals::LEFT_OUT,
+                    totals::LEFT_OUT.into(),
                     Totals::label(records, mapping).map_or(0, |label| label.column),
                 )
             };
