@@ -18,7 +18,8 @@ use crate::stream::{Holding, Writer};
 use crate::trace::Workload;
 
 /// What reading a trace needs, and what it finds out on the way.
-pub(crate) struct Reader<'a> {
+#[derive(Debug)]
+pub struct Reader<'a> {
     pub(crate) source: &'a Source,
     pub(crate) options: HistoryOptions,
     pub(crate) examiner: Examiner,
@@ -52,7 +53,8 @@ pub(crate) enum Parents {
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(source: &'a Source, read: ReadOptions, options: HistoryOptions) -> Self {
+    /// Begins to read a source.
+    pub fn new(source: &'a Source, read: ReadOptions, options: HistoryOptions) -> Self {
         let (examiner, hash) = (Examiner::new(read), InputHash::default());
         Self {
             source,

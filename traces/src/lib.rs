@@ -33,15 +33,13 @@ mod alibaba_2017;
 pub mod cache;
 mod cell_folder;
 pub mod export;
-mod format;
+pub mod format;
 pub mod formats;
 mod generated;
-mod google_2011;
+pub mod google_2011;
 pub mod google_2019;
 mod job_fields;
 pub mod jobs;
-#[cfg(test)]
-mod layer_tests;
 pub mod load;
 mod machines;
 pub mod manifests;
@@ -59,17 +57,14 @@ mod rules;
 mod scaled;
 pub mod series;
 mod services;
-mod source;
+pub mod source;
 pub mod speeds;
 pub mod stream;
 pub mod streamed;
 mod swf;
 #[cfg(test)]
-mod table_tests;
-#[cfg(test)]
+#[path = "../tests/it/testing.rs"]
 mod testing;
-#[cfg(test)]
-mod tests;
 pub mod trace;
 mod traits;
 pub mod usage;

@@ -29,7 +29,7 @@ pub struct Reading {
     /// Whether only the tables of a replay's events are read, without its workload: `--tables`.
     pub tables: bool,
     /// How the machines may be stored. That is no option, and not part of the name.
-    pub(crate) machine_form: MachineForm,
+    pub machine_form: MachineForm,
 }
 
 /// How a history stores its machines. A reader uses the complete form where another one does not apply.

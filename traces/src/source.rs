@@ -16,7 +16,7 @@ const DEPTH_MAX: usize = 100;
 
 /// The name of a trace, parsed. Each public function parses its argument, and passes this on.
 #[derive(Clone, Debug)]
-pub(crate) struct Source {
+pub struct Source {
     /// The whole text, with the options.
     pub(crate) given: String,
     /// The text without the options.
@@ -47,7 +47,8 @@ pub(crate) struct Derivation {
 }
 
 impl Source {
-    pub(crate) fn new(given: &str) -> Self {
+    /// Parses a name.
+    pub fn new(given: &str) -> Self {
         Self::at_depth(given, 0)
     }
 

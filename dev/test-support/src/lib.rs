@@ -1,8 +1,9 @@
-//! What the tests of all crates share: skipping a test, ports, and files that may not be redistributed.
+//! What the tests of all crates share: skipping a test, ports, a check of imports, and files that may not be redistributed.
 //!
 //! Test runners hide the output of a test that passes, so a skipped test also appends a line to the
 //! file that `SKIPPED_TESTS` names. `scripts/test.sh` lists these lines after the run.
 
+mod imports;
 mod ports;
 
 use std::fs::{self, OpenOptions};
@@ -10,6 +11,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{env, thread};
 
+pub use imports::assert_no_import_cycle;
 pub use ports::reserve_ports;
 
 /// The setting with which a master waits a day for a silent machine, as a line of TOML or an argument of `borgcfg settings`.

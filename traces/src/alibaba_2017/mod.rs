@@ -24,8 +24,6 @@
 
 mod machines;
 mod shared_time;
-#[cfg(test)]
-mod tests;
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;

@@ -35,7 +35,8 @@ pub(super) const FORMAT: Format = Format {
     )
 };
 
-pub(crate) const BATCH: Preset = Preset {
+/// How the table of batch tasks is read.
+pub const BATCH: Preset = Preset {
     columns: &[
         "id=task_name",
         "tasks=-",
@@ -166,7 +167,7 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
 }
 
 /// Reads each container by its earliest row. Later ones report on it.
-pub(crate) fn containers(reader: &mut Reader<'_>, path: &Path) -> Result<Jobs, TraceError> {
+pub fn containers(reader: &mut Reader<'_>, path: &Path) -> Result<Jobs, TraceError> {
     let mut containers = Jobs::read(reader, path, &CONTAINERS)?;
     let rows = containers.rows.hold();
     // These rows join a table with other extra columns.
@@ -176,10 +177,8 @@ pub(crate) fn containers(reader: &mut Reader<'_>, path: &Path) -> Result<Jobs, T
     Ok(containers)
 }
 
-pub(crate) fn read_machines(
-    reader: &mut Reader<'_>,
-    path: &Path,
-) -> Result<Vec<Machine>, TraceError> {
+/// Reads the table of machines.
+pub fn read_machines(reader: &mut Reader<'_>, path: &Path) -> Result<Vec<Machine>, TraceError> {
     const COLUMNS: [&str; 7] = [
         "machine_id",
         "time_stamp",

@@ -28,7 +28,8 @@ fn is_of_2019(probe: &Probe) -> bool {
     [",Unknown,", ",>24,", ",>64"].iter().any(|it| probe.start.contains(it))
 }
 
-pub(crate) const PRESET: Preset = Preset {
+/// How the table of jobs is read.
+pub const PRESET: Preset = Preset {
     columns: &[
         "user=subscription",
         "start=created",

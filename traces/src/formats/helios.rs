@@ -23,7 +23,8 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     history,
 );
 
-pub(crate) const PRESET: Preset = Preset {
+/// How the table of jobs is read.
+pub const PRESET: Preset = Preset {
     // The first column of `vc_config.csv` has no name, until pandas gives it one.
     columns: &["nodes=-", "machine.partition=", "machine.partition=Unnamed 0"],
     gpus_of_a_node: 8,

@@ -18,7 +18,8 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     history,
 );
 
-pub(crate) const PRESET: Preset = Preset {
+/// How the table of jobs is read.
+pub const PRESET: Preset = Preset {
     columns: &["submit=at", "submit=time", "duration=lt", "ram=mem:GiB", "ram=memory:GiB"],
     extra: &["type"],
     adjust,

@@ -1,21 +1,19 @@
 //! The formats. A new one is a file here and a line in [`ALL`].
 
-pub(crate) mod alibaba_2018;
+pub mod alibaba_2018;
 mod alibaba_2020;
-pub(crate) mod azure_2017;
+pub mod azure_2017;
 mod azure_2020;
 pub(crate) mod batsim;
 mod built_in;
 pub(crate) mod dlrm;
-pub(crate) mod helios;
-pub(crate) mod huawei;
+pub mod helios;
+pub mod huawei;
 pub mod not_found;
-pub(crate) mod opendc;
-pub(crate) mod pbs;
-pub(crate) mod philly;
-pub(crate) mod sacct;
-#[cfg(test)]
-mod tests;
+pub mod opendc;
+pub mod pbs;
+pub mod philly;
+pub mod sacct;
 mod usage_extracts;
 mod usage_sources;
 
@@ -62,6 +60,12 @@ pub(crate) const ALL: &[Format] = &[
 ];
 
 impl Format {
+    /// Whether its traces can be read over time.
+    #[must_use]
+    pub const fn has_history(&self) -> bool {
+        self.history.is_some()
+    }
+
     /// Returns all formats.
     #[must_use]
     pub const fn all() -> &'static [Self] {

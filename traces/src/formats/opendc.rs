@@ -30,8 +30,8 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     history,
 );
 
-/// The unit of memory is that of OpenDC's documentation.
-pub(crate) const PRESET: Preset = Preset {
+/// How the table of tasks is read. The unit of memory is that of OpenDC's documentation.
+pub const PRESET: Preset = Preset {
     columns: &["submit=submission_time:ms", "duration=duration:ms", "ram=mem_capacity:MiB"],
     // It is read with the usage.
     extra: &["cpu_capacity"],

@@ -26,7 +26,8 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     |reader| jobs::history(reader, &PRESET),
 );
 
-pub(crate) const PRESET: Preset = Preset {
+/// How the log is read.
+pub const PRESET: Preset = Preset {
     columns: &[
         "submit=ctime",
         "eligible=etime",

@@ -24,7 +24,8 @@ pub(super) const FORMAT: Format = Format::of_jobs(
     history,
 );
 
-pub(crate) const PRESET: Preset =
+/// How the table of jobs is read.
+pub const PRESET: Preset =
     Preset { columns: &["partition=cluster", "machine.ram=-"], gpus_of_a_node: 8, ..Preset::PLAIN };
 
 fn is_original(start: &str) -> bool {

@@ -42,7 +42,8 @@ const CHECK_EVERY_COUNT: usize = 1 << 14;
 type Version = usize;
 
 /// The events so far. The maps are only used for lookups, never iterated.
-pub(crate) struct Builder {
+#[expect(missing_debug_implementations, reason = "it holds a whole trace")]
+pub struct Builder {
     kinship: Kinship,
     cell: Cell,
     /// The present record of each machine, and whether the machine is in the cell.
@@ -127,7 +128,8 @@ enum Phase {
 }
 
 impl Builder {
-    pub(crate) fn new(kinship: Kinship) -> Self {
+    /// Begins a history whose jobs are related in this way.
+    pub fn new(kinship: Kinship) -> Self {
         Self {
             kinship,
             cell: Cell::default(),
@@ -180,7 +182,8 @@ impl Builder {
         self.versions.len()
     }
 
-    pub(crate) fn machine(&mut self, event: MachineEvent) {
+    /// Takes in the next event of a machine.
+    pub fn machine(&mut self, event: MachineEvent) {
         let MachineEvent { time, machine, kind, platform, capacity, .. } = event;
         let known = self.machines.get(&machine).copied();
         let was_up = known.is_some_and(|(_, is_up)| is_up);
@@ -240,7 +243,8 @@ impl Builder {
         self.outside.extend(outside(time_us, what));
     }
 
-    pub(crate) fn task(&mut self, event: &TaskEvent) {
+    /// Takes in the next event of a task.
+    pub fn task(&mut self, event: &TaskEvent) {
         let Some(newest) = self.newest.get(event.task) else {
             self.begin_life(event, None);
             return;
@@ -489,7 +493,7 @@ impl Builder {
     }
 
     /// Builds everything but the report and the hash.
-    pub(crate) fn finish(self, source: &str, end_us: TimeUs) -> History {
+    pub fn finish(self, source: &str, end_us: TimeUs) -> History {
         self.finish_with_children(source, end_us).0
     }
 

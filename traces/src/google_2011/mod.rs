@@ -17,7 +17,7 @@ mod assembly;
 mod audit;
 pub(crate) mod event;
 mod fields;
-mod history;
+pub mod history;
 mod kinship;
 mod layout;
 mod long;
@@ -184,6 +184,3 @@ fn follow_to(
     })?;
     Ok(end_us)
 }
-
-#[cfg(test)]
-mod tests;

@@ -43,8 +43,9 @@ use crate::machines::{self, features, gpu_types, machine_table};
 
 pub(crate) use self::build::{DATE_US_MIN, build, origin_us};
 use self::infer::Inferred;
-pub(crate) use self::preset::{Extra, Preset};
-pub(crate) use self::read::{JobRow, Jobs};
+pub(crate) use self::preset::Extra;
+pub use self::preset::Preset;
+pub use self::read::{JobRow, Jobs};
 use traces_model::error::TraceError;
 use traces_model::history::History;
 

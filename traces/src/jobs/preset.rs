@@ -51,8 +51,8 @@ impl<'a> Extra<'a> {
 }
 
 /// What a named format adds to the reader.
-#[derive(Clone, Copy)]
-pub(crate) struct Preset {
+#[derive(Clone, Copy, Debug)]
+pub struct Preset {
     /// Defaults of `--columns`, each for a table that has its column.
     pub(crate) columns: &'static [&'static str],
     pub(crate) without_header: &'static [&'static str],
@@ -76,7 +76,8 @@ pub(crate) struct Preset {
 }
 
 impl Preset {
-    pub(crate) const PLAIN: Self = Self {
+    /// Adds nothing.
+    pub const PLAIN: Self = Self {
         columns: &[],
         without_header: &[],
         extra: &[],

@@ -25,7 +25,7 @@ use super::eligible::EligibleColumn;
 use super::extra_columns::ExtraRows;
 use super::plausibility;
 use super::preset::{Extra, Preset};
-pub(crate) use super::row::JobRow;
+pub use super::row::JobRow;
 use super::rows::JobRows;
 use crate::format::Reader;
 use crate::job_fields::{
@@ -41,8 +41,9 @@ const FAILED: [&str; 10] =
 
 /// Names by their numbers. Number 0 is the lack of a name. The map is never iterated.
 #[derive(Debug)]
-pub(crate) struct Names {
-    pub(crate) all: Vec<String>,
+pub struct Names {
+    /// The names, by their numbers.
+    pub all: Vec<String>,
     numbers: HashMap<String, u32>,
 }
 
@@ -61,16 +62,20 @@ impl Names {
 
 /// The jobs of a table.
 #[derive(Debug)]
-pub(crate) struct Jobs {
+pub struct Jobs {
     /// The file, or the folder of the files.
     pub(crate) file: Arc<str>,
     files: Vec<Arc<str>>,
-    pub(crate) rows: JobRows,
-    pub(crate) users: Names,
+    /// The jobs.
+    pub rows: JobRows,
+    /// The names of their users.
+    pub users: Names,
     pub(crate) accounts: Names,
-    pub(crate) partitions: Names,
+    /// The names of their partitions.
+    pub partitions: Names,
     pub(crate) features: Names,
-    pub(crate) services: Names,
+    /// The names of their services.
+    pub services: Names,
     pub(crate) hosts: Names,
     pub(crate) kinds: Names,
     pub(crate) extra_columns: ExtraRows,
@@ -133,11 +138,7 @@ impl Jobs {
     }
 
     /// Reads a file, or all files in and below a folder as one table.
-    pub(crate) fn read(
-        reader: &mut Reader<'_>,
-        path: &Path,
-        preset: &Preset,
-    ) -> Result<Self, TraceError> {
+    pub fn read(reader: &mut Reader<'_>, path: &Path, preset: &Preset) -> Result<Self, TraceError> {
         if !path.is_dir() {
             let file = reader.read_table(path)?;
             return Self::of(reader, &file, preset);

@@ -8,7 +8,7 @@ use traces_model::submissions::Run;
 
 /// A job as its row states it. Times are in microseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct JobRow {
+pub struct JobRow {
     /// Position in the files of its table.
     pub(crate) file: u32,
     pub(crate) line: u64,
@@ -28,21 +28,28 @@ pub(crate) struct JobRow {
     /// The machines that it ran on, as a host list of Slurm's.
     pub(crate) hosts: u32,
     /// When it entered the queue, which may be later than its submission.
-    pub(crate) submit: Option<u64>,
-    pub(crate) start: Option<u64>,
+    pub submit: Option<u64>,
+    /// When it started.
+    pub start: Option<u64>,
     pub(crate) end: Option<u64>,
-    pub(crate) duration: Option<u64>,
+    /// How long it ran.
+    pub duration: Option<u64>,
     /// What the job does if it has no duration.
     pub(crate) otherwise: Run,
-    pub(crate) has_failed: bool,
+    /// Whether it ended with a failure.
+    pub has_failed: bool,
     pub(crate) requested: Option<u64>,
     /// Of each task; of the whole job if that states its nodes.
-    pub(crate) milli_cpu: Option<u64>,
-    pub(crate) ram: Option<u64>,
-    pub(crate) milli_gpu: u64,
+    pub milli_cpu: Option<u64>,
+    /// In bytes, and like `milli_cpu`.
+    pub ram: Option<u64>,
+    /// In thousandths of a GPU, and like `milli_cpu`.
+    pub milli_gpu: u64,
     pub(crate) disk: u64,
-    pub(crate) tasks: u32,
-    pub(crate) nodes: u32,
+    /// The number of its tasks.
+    pub tasks: u32,
+    /// The number of nodes that it asks for.
+    pub nodes: u32,
     /// `None`: only the parts of a job that spans nodes start together.
     pub(crate) is_gang: Option<bool>,
     /// Most tasks on one machine; 0 for any number.
@@ -97,7 +104,8 @@ impl JobRow {
         }
     }
 
-    pub(crate) fn run(&self) -> Run {
+    /// Returns what the job does when it runs.
+    pub fn run(&self) -> Run {
         let end = if self.has_failed { ActEnd::Fail } else { ActEnd::Finish };
         self.steps.or(self.duration).map_or(self.otherwise, |work_us| Run::Ends { work_us, end })
     }

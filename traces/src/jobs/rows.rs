@@ -19,7 +19,7 @@ const KEPT_PAGE_COUNT: usize = 251;
 
 /// A list of rows. The first ones may be in pages on disk.
 #[derive(Debug, Default)]
-pub(crate) struct JobRows {
+pub struct JobRows {
     files: Files,
     pages: Vec<Block>,
     /// The rows after the pages.
@@ -37,11 +37,13 @@ struct KeptPage {
 }
 
 impl JobRows {
-    pub(crate) fn len(&self) -> usize {
+    /// Returns the number of rows.
+    pub fn len(&self) -> usize {
         self.stored_count() + self.held.len()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether there is no row.
+    pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -85,12 +87,14 @@ impl JobRows {
         postcard::from_bytes(&bytes).expect("this process has written the page")
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Cow<'_, JobRow>> {
+    /// Iterates over the rows in order.
+    pub fn iter(&self) -> impl Iterator<Item = Cow<'_, JobRow>> {
         let stored = (0..self.pages.len()).flat_map(|number| self.page(number));
         stored.map(Cow::Owned).chain(self.held.iter().map(Cow::Borrowed))
     }
 
-    pub(crate) fn get(&self, position: usize) -> Cow<'_, JobRow> {
+    /// Returns the row at a position.
+    pub fn get(&self, position: usize) -> Cow<'_, JobRow> {
         if let Some(held) = position.checked_sub(self.stored_count()) {
             return Cow::Borrowed(&self.held[held]);
         }

@@ -65,7 +65,7 @@ pub fn load_with_pod(cluster: &str, pod: &str, options: ReadOptions) -> Result<T
     let manifests = read_folder(&input::path(cluster), &mut examiner, &mut hash)?;
     let cell = manifests.into_cell_with(probe, &mut examiner)?;
     let source = format!("manifests:{cluster}");
-    Ok(crate::trace::finish(&source, cell, Workload::All, examiner, hash)?)
+    crate::trace::finish(&source, cell, Workload::All, examiner, hash)
 }
 
 /// Returns the documents of a file, or of all files in and below a folder, each with the name of its file.

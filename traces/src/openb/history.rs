@@ -252,27 +252,4 @@ mod tests {
         let problem = "there is no such column, and without it the pods cannot be replayed";
         assert_eq!(error, format!("p.csv:1: field `pod_phase`: {problem}"));
     }
-
-    #[test]
-    fn the_default_list_has_the_numbers_that_awk_counts() {
-        // awk -F, '/Succeeded|Failed/ { acts++; work += $10 - $11 } $11 == "" { held++ }
-        //          /Running|Pending/ && $10 < 12902960 { kills++ }'
-        let Some(folder) = test_support::outside_trace("alibaba-openb-2023") else { return };
-        let folder = folder.display();
-        let source = format!(
-            "openb:{folder}/openb_node_list_all_node.csv.gz,{folder}/openb_pod_list_default.csv.gz"
-        );
-        let history = crate::history(&source, STRICT, HistoryOptions::default()).unwrap();
-        assert_eq!(history.cell.machines.len(), 1523);
-        assert_eq!(history.lives.len(), 8152);
-        assert_eq!((history.begin_us, history.end_us), (0, 12_902_960 * SECOND));
-        assert_eq!(work_us(&history), 5_650_556 * SECOND);
-        let ends = |end| history.acts.iter().filter(|act| act.end == end).count();
-        assert_eq!(ends(ActEnd::Fail), 1870);
-        let held = history.lives.iter().filter(|life| !life.has_run).count();
-        assert_eq!(held, 897);
-        let kills = history.outside.iter().filter(|event| matches!(event.what, What::Kill(_)));
-        assert_eq!(kills.count(), 6056);
-        assert_eq!(findings(&history), []);
-    }
 }

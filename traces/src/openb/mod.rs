@@ -16,8 +16,6 @@
 
 mod gpu;
 mod history;
-#[cfg(test)]
-mod tests;
 
 use std::collections::{BTreeSet, HashSet};
 

@@ -23,8 +23,6 @@
 
 mod asked;
 mod header;
-#[cfg(test)]
-mod tests;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

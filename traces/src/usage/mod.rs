@@ -24,8 +24,6 @@ mod sample_store;
 mod samples;
 mod subjects;
 pub mod table;
-#[cfg(test)]
-mod tests;
 
 use std::fs;
 use std::path::Path;

@@ -39,7 +39,8 @@ fn recognises(probe: &Probe) -> bool {
         || json::is_one(&probe.start)
 }
 
-pub(crate) const PRESET: Preset = Preset {
+/// How the table of jobs is read.
+pub const PRESET: Preset = Preset {
     // Slurm's priority is a place in its queue, which was its scheduler's decision.
     columns: &[
         "id=JobID",

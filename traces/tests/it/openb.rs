@@ -1,12 +1,13 @@
 //! Tests of the reader: wrong values in each column, and the real lists.
 
-use cell::{GpuRequest, MilliGpu};
+use cell::{Bytes, Capacity, GpuRequest, MilliCpu, MilliGpu, Resources};
+use traces::load;
+use traces::trace::{Trace, Workload};
 use traces_model::doctor::ReadOptions;
+use traces_model::finding::FindingKind;
+use traces_model::history::{ActEnd, HistoryOptions, What};
 
-use super::*;
-use crate::load;
-use crate::testing::{LENIENT, STRICT, folder_with, message};
-use crate::trace::{Trace, Workload};
+use crate::testing::{LENIENT, STRICT, folder_with, message, work_us};
 
 const NODES: &str = "sn,cpu_milli,memory_mib,gpu,model\nn0,32000,1024,0,\nn1,8000,2048,2,T4\n";
 const POD_HEADER: &str = "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,qos,pod_phase,\
@@ -32,7 +33,7 @@ fn nodes_are_machines_and_pods_jobs_of_one_task() {
     assert!(!trace.doctor.findings.iter().any(traces_model::doctor::Finding::is_count));
     let [plain, with_gpus] = &trace.cell.machines[..] else { panic!("two nodes") };
     assert!(plain.attributes.is_empty());
-    assert_eq!(with_gpus.attributes[GPU_MODEL], "T4");
+    assert_eq!(with_gpus.attributes["gpu_model"], "T4");
     assert_eq!(with_gpus.capacity.gpu_count, 2);
     assert_eq!(with_gpus.capacity.ram, Bytes(2 << 30));
     let job = &trace.cell.jobs[1];
@@ -258,4 +259,28 @@ fn openb_has_the_numbers_of_its_readme() {
     assert_eq!(count, 8152 - 5764);
     let short = lists("multigpu50");
     assert_eq!(short.doctor.count(FindingKind::ImputedValue), 9061);
+}
+
+#[test]
+fn the_default_list_has_the_numbers_that_awk_counts() {
+    const SECOND: u64 = 1_000_000;
+    // awk -F, '/Succeeded|Failed/ { acts++; work += $10 - $11 } $11 == "" { held++ }
+    //          /Running|Pending/ && $10 < 12902960 { kills++ }'
+    let Some(folder) = test_support::outside_trace("alibaba-openb-2023") else { return };
+    let folder = folder.display();
+    let source = format!(
+        "openb:{folder}/openb_node_list_all_node.csv.gz,{folder}/openb_pod_list_default.csv.gz"
+    );
+    let history = traces::history(&source, STRICT, HistoryOptions::default()).unwrap();
+    assert_eq!(history.cell.machines.len(), 1523);
+    assert_eq!(history.lives.len(), 8152);
+    assert_eq!((history.begin_us, history.end_us), (0, 12_902_960 * SECOND));
+    assert_eq!(work_us(&history), 5_650_556 * SECOND);
+    let ends = |end| history.acts.iter().filter(|act| act.end == end).count();
+    assert_eq!(ends(ActEnd::Fail), 1870);
+    let held = history.lives.iter().filter(|life| !life.has_run).count();
+    assert_eq!(held, 897);
+    let kills = history.outside.iter().filter(|event| matches!(event.what, What::Kill(_)));
+    assert_eq!(kills.count(), 6056);
+    assert_eq!(history.doctor.findings, []);
 }

@@ -1,4 +1,4 @@
-//! The top-level modules of this crate, and of the crates below its folder, import each other without a cycle.
+//! Finds cycles in the imports between the top-level modules of a crate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -45,13 +45,13 @@ fn names_in_root(code: &str, depth: usize) -> Vec<String> {
 }
 
 fn add_sources(path: PathBuf, sources: &mut Vec<PathBuf>) {
-    let name = path.file_stem().unwrap().to_str().unwrap();
-    if name.ends_with("tests") || ["testing", "lib"].contains(&name) {
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    if name.ends_with("tests") || ["testing", "lib", "main"].contains(&&*name) {
         return;
     }
     if path.is_dir() {
-        for entry in fs::read_dir(&path).unwrap() {
-            add_sources(entry.unwrap().path(), sources);
+        for entry in fs::read_dir(&path).expect("the sources can be read") {
+            add_sources(entry.expect("the sources can be read").path(), sources);
         }
     } else {
         sources.push(path);
@@ -64,10 +64,14 @@ fn imports_of(root: &Path) -> Imports {
 
     let mut imports = Imports::new();
     for source in sources {
-        let module = source.strip_prefix(root).unwrap().with_extension("");
-        let top = module.iter().next().unwrap().to_str().unwrap();
+        let module =
+            source.strip_prefix(root).expect("a source is below the root").with_extension("");
+        let top = module.iter().next().and_then(|top| top.to_str()).expect("a module has a name");
         let depth = module.iter().filter(|&part| part != "mod").count();
-        let names = names_in_root(&code_of(&fs::read_to_string(&source).unwrap()), depth);
+        let names = names_in_root(
+            &code_of(&fs::read_to_string(&source).expect("the sources can be read")),
+            depth,
+        );
         imports
             .entry(top.to_owned())
             .or_default()
@@ -90,49 +94,53 @@ fn in_cycles(mut imports: Imports) -> Imports {
     }
 }
 
-#[test]
-fn no_crate_has_a_cycle_of_imports() {
-    let traces = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let below = fs::read_dir(traces).unwrap().map(|entry| entry.unwrap().path());
-    let crates: Vec<PathBuf> = below
-        .chain([traces.to_owned()])
-        .filter(|folder| folder.join("Cargo.toml").exists())
-        .collect();
-    assert!(crates.len() >= 4, "{crates:?}");
-
-    for folder in crates {
-        let imports = imports_of(&folder.join("src"));
-        assert!(imports.values().any(|used| !used.is_empty()), "no import was found in {folder:?}");
-        // An import through a re-export of `lib.rs` would hide a cycle.
-        for (module, used) in &imports {
-            let hidden = used.iter().find(|name| !imports.contains_key(*name));
-            assert_eq!(
-                hidden, None,
-                "`{module}` in {folder:?} must import this from the module that defines it"
-            );
-        }
+/// Asserts that the top-level modules of the crate in a folder import each other without a cycle.
+///
+/// Tests, `lib.rs` and `main.rs` are left out.
+///
+/// # Panics
+///
+/// If there is a cycle, or a module imports through a re-export of `lib.rs`.
+pub fn assert_no_import_cycle(crate_folder: &Path) {
+    let imports = imports_of(&crate_folder.join("src"));
+    assert!(
+        imports.values().any(|used| !used.is_empty()),
+        "no import was found in {crate_folder:?}"
+    );
+    // An import through a re-export of `lib.rs` would hide a cycle.
+    for (module, used) in &imports {
+        let hidden = used.iter().find(|name| !imports.contains_key(*name));
         assert_eq!(
-            in_cycles(imports),
-            Imports::new(),
-            "these modules of {folder:?} import each other"
+            hidden, None,
+            "`{module}` in {crate_folder:?} must import this from the module that defines it"
         );
     }
-}
-
-#[test]
-fn imports_are_found_in_groups_and_through_super() {
-    let code = code_of(
-        "use crate::{a::{b, c}, d,};\n// crate::e\nuse super::super::f::g;\nuse super::h;\nmod tests {\ncrate::i",
+    assert_eq!(
+        in_cycles(imports),
+        Imports::new(),
+        "these modules of {crate_folder:?} import each other"
     );
-    assert_eq!(names_in_root(&code, 2), ["a", "d", "f"]);
 }
 
-#[test]
-fn only_the_modules_of_a_cycle_are_named() {
-    let edges = [("top", "a"), ("a", "b"), ("b", "a"), ("b", "bottom")];
-    let mut imports = Imports::from([("bottom".to_owned(), BTreeSet::new())]);
-    for (module, used) in edges {
-        imports.entry(module.to_owned()).or_default().insert(used.to_owned());
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn imports_are_found_in_groups_and_through_super() {
+        let code = code_of(
+            "use crate::{a::{b, c}, d,};\n// crate::e\nuse super::super::f::g;\nuse super::h;\nmod tests {\ncrate::i",
+        );
+        assert_eq!(names_in_root(&code, 2), ["a", "d", "f"]);
     }
-    assert_eq!(Vec::from_iter(in_cycles(imports).into_keys()), ["a", "b"]);
+
+    #[test]
+    fn only_the_modules_of_a_cycle_are_named() {
+        let edges = [("top", "a"), ("a", "b"), ("b", "a"), ("b", "bottom")];
+        let mut imports = Imports::from([("bottom".to_owned(), BTreeSet::new())]);
+        for (module, used) in edges {
+            imports.entry(module.to_owned()).or_default().insert(used.to_owned());
+        }
+        assert_eq!(Vec::from_iter(in_cycles(imports).into_keys()), ["a", "b"]);
+    }
 }

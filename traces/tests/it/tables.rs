@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use traces::series::SeriesOptions;
+use traces::series::carbon::read_carbon;
+use traces::series::spot::read_spot_supply;
+use traces::usage::table::read_usage;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 use traces_tables::mapped::pasteable;
 use traces_tables::rows::FIELD_BYTES_MAX;
 
-use crate::series::SeriesOptions;
-use crate::series::carbon::read_carbon;
-use crate::series::spot::read_spot_supply;
 use crate::testing::{folder_with, message, notes, workbook};
-use crate::usage::table::read_usage;
 
 /// One kind of table. The texts have two rows each, and all mean the same as `plain`.
 struct Sample {
@@ -146,9 +146,9 @@ impl Sample {
             _ => format!("jobs:{folder}/jobs --cluster 1:cpu=8,ram=32Gi"),
         };
         source.extend(columns.iter().flat_map(|choice| [" --columns ", choice]));
-        let mut history = crate::history(&source, read, HistoryOptions::default())?;
+        let mut history = traces::history(&source, read, HistoryOptions::default())?;
         let options = SeriesOptions {
-            table: crate::source::Source::new(&source).table_options(read),
+            table: traces::name::TraceName::new(&source).table_options(read),
             start: None,
         };
         let (own, remarks) = match self.prefix {
@@ -158,7 +158,7 @@ impl Sample {
                 .map(|(all, remarks)| (format!("{all:?}"), Some(remarks)))?,
             "speeds." => {
                 let mut rows = BTreeMap::new();
-                let remarks = crate::speeds::read(&path, &mut rows, &options.table)?;
+                let remarks = traces::speeds::read(&path, &mut rows, &options.table)?;
                 (format!("{rows:?}"), Some(remarks))
             }
             "usage." => {
@@ -167,7 +167,7 @@ impl Sample {
                     &mut history,
                     None,
                     &options.table,
-                    crate::stream::Sizes::USUAL,
+                    traces::stream::Sizes::USUAL,
                 )?;
                 (
                     format!(

@@ -1,12 +1,12 @@
 //! Tests of [`load`] that concern all formats: sources, and files that were changed at random.
 
 use proptest::prelude::*;
+use traces::{Reading, follow, load, recognise};
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
 
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
-use crate::{Reading, follow, load, recognise};
 
 #[test]
 fn the_error_for_a_wrong_source_says_what_to_write() {
@@ -45,7 +45,7 @@ fn a_file_whose_name_looks_like_options_is_read() {
     let in_folder = |source: &str| source.replace("DIR", folder.path().to_str().unwrap());
     let check = |source: &str, machine_count: usize| {
         let history =
-            crate::history(&in_folder(source), STRICT, HistoryOptions::default()).unwrap();
+            traces::history(&in_folder(source), STRICT, HistoryOptions::default()).unwrap();
         assert_eq!(
             (history.cell.machines.len(), history.lives.len()),
             (machine_count, 2),
@@ -94,7 +94,7 @@ fn options_stay_options_if_the_shorter_path_exists() {
 fn the_error_for_a_trace_without_times_names_those_with_times() {
     let check = |source: &str, expected: &str| {
         let error =
-            crate::history(source, STRICT, HistoryOptions::default()).unwrap_err().to_string();
+            traces::history(source, STRICT, HistoryOptions::default()).unwrap_err().to_string();
         assert!(error.starts_with(expected), "{source}: {error}");
     };
     check("google-2011-t0", r#"trace "google-2011-t0": it does not say when its tasks came; "#);
@@ -208,10 +208,10 @@ const VALID: &[(&str, &[(&str, &str)])] = &[
     (
         "manifests:DIR",
         &[
-            ("nodes.yaml", include_str!("../../examples/manifests/nodes.yaml")),
-            ("shop.yaml", include_str!("../../examples/manifests/shop.yaml")),
-            ("system.yaml", include_str!("../../examples/manifests/system.yaml")),
-            ("live/pods.yaml", include_str!("../../examples/manifests/live/pods.yaml")),
+            ("nodes.yaml", include_str!("../../../examples/manifests/nodes.yaml")),
+            ("shop.yaml", include_str!("../../../examples/manifests/shop.yaml")),
+            ("system.yaml", include_str!("../../../examples/manifests/system.yaml")),
+            ("live/pods.yaml", include_str!("../../../examples/manifests/live/pods.yaml")),
         ],
     ),
 ];
@@ -255,14 +255,14 @@ const VALID_HISTORIES: &[(&str, &[(&str, &str)])] = &[
 fn load_both(
     pattern: &str,
     files: &[(&str, &[u8])],
-) -> [Result<crate::trace::Trace, TraceError>; 2] {
+) -> [Result<traces::trace::Trace, TraceError>; 2] {
     read_both(pattern, files, load)
 }
 
 /// Like [`load_both`], for a history.
 fn history_both(pattern: &str, files: &[(&str, &[u8])]) -> [Result<History, TraceError>; 2] {
     read_both(pattern, files, |source, options| {
-        crate::history(source, options, HistoryOptions::default())
+        traces::history(source, options, HistoryOptions::default())
     })
 }
 
@@ -498,7 +498,7 @@ proptest! {
         }
         let bytes = lines.join("\n");
         let [strict, lenient] =
-            [STRICT, LENIENT].map(|options| crate::load_manifest("f.yaml", bytes.as_bytes(), options));
+            [STRICT, LENIENT].map(|options| traces::load_manifest("f.yaml", bytes.as_bytes(), options));
         for error in [&strict, &lenient].into_iter().filter_map(|loaded| loaded.as_ref().err()) {
             let message = error.to_string();
             prop_assert!(message.contains("f.yaml") && !message.contains(char::is_control), "{}", message);

@@ -1,9 +1,9 @@
 //! Tests of the reader: what each field of a line does, and the real logs.
 
-use cell::Band;
-use traces_model::history::{Act, HistoryOptions, Outside, What};
+use cell::{Band, MilliCpu};
+use traces_model::finding::FindingKind;
+use traces_model::history::{Act, ActEnd, Arrival, History, HistoryOptions, Outside, What};
 
-use super::*;
 use crate::testing::{LENIENT, STRICT, history_of, history_until, work_us};
 
 const HEADER: &str = "; Version: 2.2\n; MaxNodes: 4\n; MaxProcs: 8\n;\n";
@@ -101,7 +101,7 @@ fn a_job_follows_another_one_unless_somebody_thinks_in_between() {
         let folder = crate::testing::folder_with(&[("a.swf", lines.as_bytes())]);
         let source = format!("swf:{}/a.swf", folder.path().display());
         let of = HistoryOptions { follows_parents, ..HistoryOptions::default() };
-        let history = crate::history(&source, STRICT, of).unwrap();
+        let history = traces::history(&source, STRICT, of).unwrap();
         (history.lives[2].arrival, finding(&history))
     };
     let follows = Arrival::FromParent { parent: 0, after_us: 50 * SECOND };
@@ -200,7 +200,7 @@ fn the_logs_have_the_numbers_that_awk_counts() {
     let Some(folder) = test_support::outside_trace("swf") else { return };
     let read = |name: &str| {
         let source = format!("swf:{}/{name}.swf.gz", folder.display());
-        crate::history(&source, STRICT, HistoryOptions::default()).unwrap()
+        traces::history(&source, STRICT, HistoryOptions::default()).unwrap()
     };
     let figures = |history: &History| {
         let tasks = history.lives.len();

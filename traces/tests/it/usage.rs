@@ -2,12 +2,12 @@
 
 use std::ops::RangeInclusive;
 
+use traces::name::TraceName;
+use traces::stream::Sizes;
+use traces::usage::table::read_usage;
 use traces_model::history::{History, HistoryOptions};
 use warnings::Note;
 
-use super::table::read_usage;
-use crate::source::Source;
-use crate::stream::Sizes;
 use crate::testing::{STRICT, folder_with, message, notes};
 
 const JOBS: &str =
@@ -37,8 +37,8 @@ fn read_as(
         _ => of_usage.path().to_owned(),
     };
 
-    let without_usage = crate::history(&source, STRICT, HistoryOptions::default()).unwrap();
-    let options = Source::new(&source).table_options(STRICT);
+    let without_usage = traces::history(&source, STRICT, HistoryOptions::default()).unwrap();
+    let options = TraceName::new(&source).table_options(STRICT);
     let [in_memory, on_disk] = [Sizes::USUAL.whole_task_count, 0].map(|whole_task_count| {
         let mut history = without_usage.clone();
         let sizes = Sizes { whole_task_count, ..Sizes::USUAL };

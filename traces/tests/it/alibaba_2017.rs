@@ -1,8 +1,9 @@
 //! Tests of the reader: what each column does, and the real tables.
 
-use traces_model::history::{Act, HistoryOptions, Outside, What};
+use cell::{Bytes, MilliCpu};
+use traces_model::finding::FindingKind;
+use traces_model::history::{Act, ActEnd, History, HistoryOptions, Outside, What};
 
-use super::*;
 use crate::testing::{LENIENT, STRICT, history_of, work_us};
 
 const SERVERS: &str = "0,5,add,,64,0.5,0.5\n0,6,add,,64,1,1\n";
@@ -140,7 +141,7 @@ fn the_tables_have_the_numbers_that_awk_counts() {
     // The whole trace has 11,840,766 tasks, too many for a test. Those of the first hour:
     // awk -F, '$1 <= 3600 && !($2 <= 0 && /Terminated|Failed/) { jobs++; tasks += $5 }'
     let of = HistoryOptions { until_us: 3600 * SECOND, ..HistoryOptions::default() };
-    let history = crate::history(&source, STRICT, of).unwrap();
+    let history = traces::history(&source, STRICT, of).unwrap();
     assert_eq!(history.cell.machines.len(), 1313);
     assert_eq!((history.cell.jobs.len(), history.lives.len()), (4505, 710_794));
     // A script with fractions gave this sum for the instances whose end is known. The other 3188 run

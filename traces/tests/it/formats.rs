@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use test_support::outside_trace;
+use traces::format::{Format, Reader};
+use traces::formats::{alibaba_2018, azure_2017, helios, huawei, pbs, philly, sacct};
+use traces::jobs::{JobRow, Jobs, Preset};
+use traces::source::Source;
 use traces_model::history::{History, HistoryOptions};
 use traces_model::submissions::Run;
 
-use super::*;
-use crate::format::Reader;
-use crate::jobs::{JobRow, Jobs, Preset};
-use crate::source::Source;
 use crate::testing::{STRICT, history_of, notes, work_us};
 
 const OPEN_LOOP: HistoryOptions =
@@ -26,7 +26,7 @@ fn rows(name: &str, preset: &Preset) -> Option<Jobs> {
 }
 
 fn history(source: &str, folder: &Path, of: HistoryOptions) -> History {
-    crate::history(&source.replace("DIR", folder.to_str().unwrap()), STRICT, of).unwrap()
+    traces::history(&source.replace("DIR", folder.to_str().unwrap()), STRICT, of).unwrap()
 }
 
 /// Returns the sum over time in seconds, and the peak, of an amount that is in these parts.
@@ -224,7 +224,9 @@ fn opendc_has_its_tasks_hosts_and_usage() {
         ("surf-week", 6_295, 1_115_268_000, (169, 2_704)),
         ("surf-month", 68_648, 4_969_387_760, (228, 3_648)),
     ] {
-        let Some(jobs) = rows(&format!("opendc/{name}/tasks.parquet"), &opendc::PRESET) else {
+        let Some(jobs) =
+            rows(&format!("opendc/{name}/tasks.parquet"), &traces::formats::opendc::PRESET)
+        else {
             return;
         };
         assert_eq!(
@@ -245,7 +247,7 @@ fn opendc_has_its_tasks_hosts_and_usage() {
     );
     let source = "opendc:DIR/bitbrains-small --cluster 8:cpu=32,ram=128Gi";
     let refusal =
-        crate::history(&source.replace("DIR", folder.to_str().unwrap()), STRICT, of).unwrap_err();
+        traces::history(&source.replace("DIR", folder.to_str().unwrap()), STRICT, of).unwrap_err();
     assert!(refusal.to_string().ends_with("--columns ram=mem_capacity:KiB"), "{refusal}");
     let vms = history(&format!("{source} --columns ram=mem_capacity:KiB"), &folder, of);
     // The second window has 46 s of the first fragment, 0 MHz, and 254 s of 11.7 of the VM's 2,926.
@@ -293,7 +295,7 @@ fn pbs_has_the_requests_of_torque_and_of_pbs_pro() {
     {
         let path = outside_trace(&format!("batch-accounting/{name}.log")).unwrap();
         let error =
-            crate::history(path.to_str().unwrap(), STRICT, OPEN_LOOP).unwrap_err().to_string();
+            traces::history(path.to_str().unwrap(), STRICT, OPEN_LOOP).unwrap_err().to_string();
         assert!(error.contains(said), "{error}");
     }
 }
@@ -391,7 +393,7 @@ fn the_manual_has_the_list_of_formats() {
         std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path))
             .unwrap()
     };
-    let rows = ALL.iter().map(|it| format!("| `{}` | {} |\n", it.syntax, it.about));
+    let rows = Format::all().iter().map(|it| format!("| `{}` | {} |\n", it.syntax, it.about));
     let table: String = rows.collect();
     assert!(
         text("docs/reference/formats.md").contains(&table),
@@ -399,8 +401,8 @@ fn the_manual_has_the_list_of_formats() {
     );
     let fuzzed = text("fuzz/fuzz_targets/traces.rs");
     let is_read =
-        |it: &&Format| it.history.is_some() && it.syntax.contains(':') && it.name != "generated";
-    ALL.iter().filter(is_read).for_each(|it| {
+        |it: &&Format| it.has_history() && it.syntax.contains(':') && it.name != "generated";
+    Format::all().iter().filter(is_read).for_each(|it| {
         assert!(fuzzed.contains(&format!("\"{}:", it.name)), "{} is not fuzzed", it.name)
     });
 }

@@ -1,15 +1,15 @@
 //! Tests of both of Google's readers: small folders, every bad input, and the real trace.
 
-use std::ops::ControlFlow;
-
 use cell::{Host, MachineId, TaskState};
+use traces::events::Event;
+use traces::google_2011::history::Builder;
+use traces::load;
+use traces::trace::{Trace, Workload};
 use traces_model::doctor::ReadOptions;
 use traces_model::finding::FindingKind;
 use traces_model::history::{Arrival, HistoryOptions};
 
-use crate::load;
 use crate::testing::{LENIENT, STRICT, folder_with, gzip, message};
-use crate::trace::{Trace, Workload};
 
 const MACHINES: &str = "0,5,0,hashB,0.5,0.2493\n0,6,0,hashA,0.25,0.25\n700,7,0,hashA,1,1\n";
 const TASKS: &str = "\
@@ -31,25 +31,23 @@ const T0_TASKS: &str = "\
 
 #[test]
 fn forgetting_parents_gives_the_history_that_is_built_without_them() {
-    let (tables, until_us) = (super::Tables::bundled(), 1_800_000_000);
-    let (mut examiner, mut hash) =
-        (traces_model::examiner::Examiner::new(STRICT), Default::default());
-    let mut kinship = super::kinship(&tables, until_us, &mut examiner, &mut hash).unwrap();
+    let until_us = 1_800_000_000;
+    let mut events = Vec::new();
+    let followed =
+        traces::follow("google-2011-4h", STRICT, until_us, &mut |event| events.push(event.clone()));
+    let mut kinship = followed.unwrap().kinship;
     kinship.forget_parents();
-    let mut builder = super::history::Builder::new(kinship);
-    let build = super::follow(&tables, &mut examiner, &mut hash, &mut |event, _| {
+    let mut builder = Builder::new(kinship);
+    for event in events {
         match event {
-            _ if event.time() > until_us => return Ok(ControlFlow::Break(())),
-            traces_model::events::Event::Machine(event) => builder.machine(event),
-            traces_model::events::Event::Task(event) => builder.task(&event),
+            Event::Machine(event) => builder.machine(event),
+            Event::Task(event) => builder.task(&event),
         }
-        Ok(ControlFlow::Continue(()))
-    });
-    build.unwrap();
+    }
     let built = builder.finish("", until_us);
     let [with, without] = [true, false].map(|follows_parents| {
         let of = HistoryOptions { until_us, follows_parents, reads_usage: false };
-        crate::history("google-2011-4h", STRICT, of).unwrap()
+        traces::history("google-2011-4h", STRICT, of).unwrap()
     });
     assert!(with.lives.iter().any(|it| matches!(it.arrival, Arrival::FromParent { .. })));
     assert!(!with.families.is_empty() && without.families.is_empty());

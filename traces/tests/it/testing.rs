@@ -1,6 +1,12 @@
-//! Helpers for the tests of several readers.
+//! Helpers for the tests of several readers. The unit tests include this file too.
 
-#[path = "../tables/src/testing.rs"]
+#![allow(
+    dead_code,
+    unused_imports,
+    reason = "each of the two test programs uses only some helpers"
+)]
+
+#[path = "../../tables/src/testing.rs"]
 mod files;
 
 use std::path::Path;
