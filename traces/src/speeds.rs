@@ -130,12 +130,13 @@ fn row(records: &Records<'_>, mapping: &Mapping) -> Result<Row, TraceError> {
             Some(Ok(size)) => Some(size),
             Some(Err(_)) => return wrong(SIZE, "is too large"),
         };
-    let mut row = Row::default();
-    row.kind = name(KIND);
-    row.machine_type = name(TYPE);
-    row.size = size;
-    row.span = span;
-    row.beside = beside;
-    row.shared = shared;
-    Ok(row)
+    Ok(Row {
+        kind: name(KIND),
+        machine_type: name(TYPE),
+        size,
+        span,
+        beside,
+        shared,
+        is_factor: false,
+    })
 }

@@ -246,11 +246,12 @@ impl CellExport {
             // Under another policy, a job that had ended by now may not have.
             let named = run.predecessors().filter_map(|name| Some(self.state.job(&name)?.uid));
             let named: BTreeSet<u64> = named.filter(|&uid| uid < record.uid).collect();
-            let mut terms = JobTerms::default();
-            terms.is_gang = run.gang;
-            terms.gang_min = run.gang_min;
-            terms.gang_rack = run.gang_rack;
-            terms.is_service = !self.state.obeys_discipline(slot);
+            let terms = JobTerms {
+                is_gang: run.gang,
+                gang_min: run.gang_min,
+                gang_rack: run.gang_rack,
+                is_service: !self.state.obeys_discipline(slot),
+            };
             let job = Collection {
                 is_gang: run.gang,
                 terms: Some(terms),

@@ -269,14 +269,7 @@ impl Row<'_> {
         };
         let (is_gang, gang_min) = (is_true(self.text(Column::Gang)), self.number(Column::GangMin)?);
         let is_service = self.text(Column::Service).map(Some).map(is_true);
-        Ok(is_service.map(|is_service| {
-            let mut terms = JobTerms::default();
-            terms.is_gang = is_gang;
-            terms.gang_min = gang_min;
-            terms.gang_rack = gang_rack;
-            terms.is_service = is_service;
-            terms
-        }))
+        Ok(is_service.map(|is_service| JobTerms { is_gang, gang_min, gang_rack, is_service }))
     }
 
     /// Returns an id; 0 is none.

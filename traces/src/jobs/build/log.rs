@@ -21,8 +21,7 @@ pub(super) fn of(
     origin_us: u64,
     examiner: &mut Examiner,
 ) -> BatchLog {
-    let mut log = BatchLog::default();
-    log.origin_us = origin_us;
+    let mut log = BatchLog { origin_us, ..BatchLog::default() };
     let has_accounts = jobs.accounts.all.len() > 1;
     // The rows of a service start one by one.
     let is_of_service = |job: &JobRow| job.service > 0 && !job.is_component;
@@ -83,9 +82,9 @@ pub(super) fn of(
 }
 
 fn profile(job: &JobRow) -> Profile {
-    let mut profile = Profile::default();
-    profile.kind = job.kind;
-    profile.task_counts = job.bounds.map(|[least, most]| [least, job.tasks, most]);
-    profile.unit = if job.steps.is_some() { WorkUnit::Steps } else { WorkUnit::Time };
-    profile
+    Profile {
+        kind: job.kind,
+        task_counts: job.bounds.map(|[least, most]| [least, job.tasks, most]),
+        unit: if job.steps.is_some() { WorkUnit::Steps } else { WorkUnit::Time },
+    }
 }
