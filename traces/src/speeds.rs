@@ -52,15 +52,7 @@ const FACTOR: usize = 7;
 ///
 /// # Errors
 /// If it cannot be read, a value is wrong, or two rows are for the same places.
-pub fn read(path: &str, table: &mut BTreeMap<Row, f64>) -> Result<Vec<String>, TraceError> {
-    Ok(warnings::texts(&read_with(path, table, &TableOptions::default())?.warnings))
-}
-
-/// Does the same as [`read`] under the user's options. This is unstable.
-///
-/// # Errors
-/// As [`read`].
-pub fn read_with(
+pub fn read(
     path: &str,
     speeds: &mut BTreeMap<Row, f64>,
     options: &TableOptions,
@@ -138,12 +130,13 @@ fn row(records: &Records<'_>, mapping: &Mapping) -> Result<Row, TraceError> {
             Some(Ok(size)) => Some(size),
             Some(Err(_)) => return wrong(SIZE, "is too large"),
         };
-    let mut row = Row::default();
-    row.kind = name(KIND);
-    row.machine_type = name(TYPE);
-    row.size = size;
-    row.span = span;
-    row.beside = beside;
-    row.shared = shared;
-    Ok(row)
+    Ok(Row {
+        kind: name(KIND),
+        machine_type: name(TYPE),
+        size,
+        span,
+        beside,
+        shared,
+        is_factor: false,
+    })
 }
