@@ -1,4 +1,3 @@
-version: 2
 title: What each part of shape-fit-2 contributes
 about: >
   The policy without one of its four parts at a time. Four workloads measure the fewest machines.

@@ -1,6 +1,5 @@
 # docs/results.md has the result of this study:
 #   experiments run examples/borg-and-kubernetes.yaml --out out/borg-and-kubernetes
-version: 2
 title: The machines that Borg and Kubernetes need for Google's cell
 run: compact
 options:

@@ -1,6 +1,5 @@
 # Compares queue disciplines on a job log. Put your own log here, and run:
 #   experiments run examples/disciplines.yaml --out out/disciplines
-version: 2
 title: Queue disciplines
 run: replay
 options:

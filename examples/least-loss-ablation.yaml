@@ -1,4 +1,3 @@
-version: 2
 title: What each part of least-loss contributes
 about: >
   The policy without one of its parts at a time. Two full cells measure lost work and delay, with evicted tasks that restart.

@@ -1,4 +1,3 @@
-version: 2
 title: What overcommitment saves, and what it costs
 about: >
   The fewest machines for three hours of one part of Google's cell. Each system has its own queue order.

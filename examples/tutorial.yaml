@@ -1,4 +1,3 @@
-version: 2
 title: Placement under load
 run: replay
 options:

@@ -2,9 +2,8 @@
 title: Priorities and preemption on Helios
 about: >-
   All policies get identical requests and a FIFO queue. The trace has no priorities, so each job's band is drawn at random,
-  with the same shares as in the case `philly` of version 3 of the benchmark.
+  with the same shares as in the case `philly` of the benchmark.
 version: 1
-statistics: paired-v3
 share: 0.2%
 seeds: 5
 policies: [least-loss, shape-fit-2, borg-hybrid, kube-1.34, kube-1.34-most-allocated, random-fit]

@@ -4,7 +4,6 @@ about: >-
   A thirtieth of the applications from Alibaba's 2018 scheduling contest, without their anti-affinity rules.
   The trace covers one day, which the replay repeats. The repetition favours policies that learn from past usage.
 version: 1
-statistics: paired
 share: 0.2%
 max-cpu-unserved: 0.1%
 max-memory-shortage: 0.1%

@@ -1,7 +1,6 @@
 # The study of autoscalers.yaml on short batch tasks. Run it from the repository's root, with server_event.csv and
 # batch_task.csv of Alibaba's cluster trace of 2017 in the folder `alibaba-2017`:
 #   experiments run examples/cost/autoscalers-alibaba.yaml --out out/autoscalers-alibaba
-version: 2
 title: What placement costs under a cluster autoscaler, on Alibaba's batch tasks
 run: replay
 options:

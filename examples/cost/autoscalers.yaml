@@ -1,7 +1,6 @@
 # Run it from the repository's root:
 #   experiments run examples/cost/autoscalers.yaml --out out/autoscalers
 # The catalogue has AWS's on-demand prices in dollars, as Eva (EuroSys '25) lists them, and a boot delay within its range.
-version: 2
 title: What placement costs under a cluster autoscaler
 run: replay
 options:

@@ -1,6 +1,5 @@
 # Run this study in the folder that contains `bitbrains-small` from OpenDC's test resources: a month of 50 virtual machines with 194 cores.
 #   experiments run overcommit.yaml --out out/overcommit
-version: 2
 title: What overcommitment costs in run time
 run: replay
 options:

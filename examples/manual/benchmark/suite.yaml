@@ -1,6 +1,5 @@
 title: VMs on my hosts
 version: 1
-statistics: paired-v3
 share: 1%
 seeds: 5
 policies: [shape-fit-2, kube-1.34]

@@ -1,4 +1,3 @@
-version: 2
 run: replay
 options:
   trace: kube-history:examples/kube-history/shop.jsonl.gz

@@ -1,4 +1,3 @@
-version: 2
 run: replay
 options:
   trace: sacct:examples/manual/own-data/synthetic-sinfo.txt,examples/manual/own-data/synthetic-sacct.txt

@@ -1,4 +1,3 @@
-version: 2
 run: replay
 options: { trace: "part:100,seed=${seed}:google-2011-4h", start: empty, accounting: limits }
 vary:

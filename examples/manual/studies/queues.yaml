@@ -1,4 +1,3 @@
-version: 2
 run: replay
 options: { trace: "swf:examples/table/jobs.swf", drain: true }
 vary:

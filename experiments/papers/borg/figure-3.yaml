@@ -1,6 +1,6 @@
 title: "Figure 3: evictions by cause"
 run: replay
-options: { trace: google-2011-4h }
+options: { trace: google-2011-4h, queue: policy, average-until: end }
 vary:
   scheduler:
     recorded: { recorded: true }

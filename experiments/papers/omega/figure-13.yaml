@@ -8,6 +8,8 @@ options:
   warm-up: 0s
   usage-ratio: cpu=0.27,ram=0.79
   policy: borg-hybrid
+  queue: policy
+  average-until: end
   decision-time: "job=${t_job},task=5ms"
   service-decision-time: job=0.1s,task=5ms
 vary:

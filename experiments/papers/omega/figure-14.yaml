@@ -8,6 +8,8 @@ options:
   warm-up: 0s
   usage-ratio: cpu=0.27,ram=0.79
   policy: borg-hybrid
+  queue: policy
+  average-until: end
   schedulers: 1
   service-decision-time: "job=${t_job},task=5ms"
 vary:

@@ -8,6 +8,8 @@ options:
   warm-up: 0s
   usage-ratio: cpu=0.27,ram=0.79
   policy: random-fit
+  queue: policy
+  average-until: end
 vary:
   architecture:
     monolithic: { schedulers: monolithic, decision-time: "job=${t_job},task=5ms" }

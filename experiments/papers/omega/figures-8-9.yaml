@@ -9,6 +9,8 @@ options:
   usage-ratio: cpu=0.27,ram=0.79
   until: 70m
   policy: random-fit
+  queue: policy
+  average-until: end
   decision-time: job=0.1s,task=5ms
 vary:
   schedulers: [1, 4, 32]

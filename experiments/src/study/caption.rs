@@ -4,7 +4,7 @@ use fauxmaster::metrics::distinct;
 
 use super::options::Known;
 use super::plan::Planned;
-use super::variables::caption_shows_level;
+use super::variables::is_variable;
 use crate::number::share;
 
 /// Puts the values of these configurations in the place of `${OPTION}`, `${OPTION.PART}` and `${FACTOR}`. Anything
@@ -40,8 +40,7 @@ fn values(
     let (name, is_percent) = name.strip_suffix('%').map_or((name, false), |it| (it, true));
     let (name, part) = name.split_once('.').map_or((name, None), |it| (it.0, Some(it.1)));
     let factor = study.design.factor(name, "").ok();
-    let shows_level = factor
-        .is_some_and(|factor| caption_shows_level(&study.study, &study.design.factors[factor]));
+    let shows_level = is_variable(&study.study, name);
     let one = |&configuration: &usize| {
         let level = || Some(study.design.level(configuration, factor?).to_owned());
         let of_option = known.value(name, study.shown_arguments(configuration));

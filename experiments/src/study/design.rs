@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::code::parameter_name;
 use super::file::{Map, Mistake, Quick, Seeds, Study, hint, mistake};
 use super::options::{Known, written};
-use super::variables::is_only_variable;
+use super::variables::{self, is_variable};
 
 /// Most runs of a study. Our limit, so that a slip of the pen does not fill the memory.
 const RUNS_MAX: u64 = 1_000_000;
@@ -19,8 +19,8 @@ const SEED_COUNT: u64 = 5;
 const RESERVED: [&str; 10] =
     ["seed", "seeds", "metric", "value", "baseline", "mean", "low", "high", "covers", "censored"];
 
-/// The columns that version 2 has added.
-const RESERVED_SINCE_2: [&str; 4] = ["ratio", "seeds_lower", "seeds_higher", "significant"];
+/// The columns that only `differences.csv` has.
+pub(super) const TALLY_COLUMNS: [&str; 4] = ["ratio", "seeds_lower", "seeds_higher", "significant"];
 
 /// Stands for the seed of a run in the value of an option.
 const SEED: &str = "${seed}";
@@ -30,9 +30,6 @@ const SEED: &str = "${seed}";
 pub(super) struct Factor {
     pub name: String,
     pub levels: Vec<String>,
-    /// Whether the factor is only a variable, although an option has its name.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub hides_option: bool,
 }
 
 /// What is run and compared.
@@ -115,6 +112,7 @@ pub(super) fn design(
     if let Some(name) = quick.vary.keys().find(|name| !study.vary.contains_key(*name)) {
         return mistake(format!("quick.vary.{name}"), "this is no factor of `vary`");
     }
+    variables::check(study, known)?;
     let mut common = settings(&study.options, "options", known)?;
     let replaced = settings(&quick.options, "quick.options", known)?;
     common.retain(|it| replaced.iter().all(|other| other.name != it.name));
@@ -132,11 +130,9 @@ pub(super) fn design(
             Some(levels) => (format!("quick.vary.{name}"), levels),
             None => (format!("vary.{name}"), levels),
         };
-        let hides_option =
-            levels.is_array() && known.find(name).is_some() && is_only_variable(study, name);
         let (levels, of_levels) =
             levels_of(study, name, levels, &field, known)?.into_iter().unzip();
-        factors.push(Factor { name: name.clone(), levels, hides_option });
+        factors.push(Factor { name: name.clone(), levels });
         sets.push(of_levels);
     }
     let seeds = match &quick.seeds {
@@ -201,7 +197,7 @@ fn seeds(seeds: &Seeds, field: &str) -> Result<Vec<u64>, Mistake> {
 }
 
 /// Returns the usual name of an option or of a policy's parameter, and `None` for any other name.
-fn setting_name<'a>(name: &'a str, known: &'a Known) -> Option<&'a str> {
+pub(super) fn setting_name<'a>(name: &'a str, known: &'a Known) -> Option<&'a str> {
     parameter_name(name).map(|_| name).or_else(|| known.find(name).map(|(usual, _)| usual))
 }
 
@@ -228,16 +224,14 @@ fn levels_of(
     field: &str,
     known: &Known,
 ) -> Result<Vec<(String, Vec<Setting>)>, Mistake> {
-    let is_only_variable = is_only_variable(study, name);
-    let option = setting_name(name, known).filter(|_| !is_only_variable);
+    let is_variable = is_variable(study, name);
+    let option = setting_name(name, known).filter(|_| !is_variable);
     let mut all = Vec::new();
     match levels {
-        Value::Array(_) if option.is_none() && !is_only_variable => {
+        Value::Array(_) if option.is_none() && !is_variable => {
             return mistake(field, known.unknown(name));
         }
-        _ if RESERVED.contains(&name)
-            || !study.version.is_first() && RESERVED_SINCE_2.contains(&name) =>
-        {
+        _ if RESERVED.contains(&name) || TALLY_COLUMNS.contains(&name) => {
             return mistake(field, "another column of the results has this name");
         }
         Value::Array(values) => {

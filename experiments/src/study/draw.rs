@@ -1,7 +1,4 @@
 //! From the layout of a figure and the results to a chart.
-//!
-//! A figure is made twice. Its CSV has the names of levels and whole intervals, and keeps its bytes from version to
-//! version. What is drawn has labels, and intervals within the metric's range.
 
 use fauxmaster::measure::Form;
 use fauxmaster::measure::names::title;
@@ -35,10 +32,8 @@ const CUT_SEEN: f64 = 0.01;
 /// A figure with its results.
 #[derive(Debug)]
 pub(super) struct Drawn {
-    /// What its CSV has.
-    pub data: Chart,
-    /// What is shown, with the whole note and with the label of its metric as the title.
-    pub shown: Chart,
+    /// It has the whole note, and the label of its metric as the title.
+    pub chart: Chart,
     pub note: Note,
 }
 
@@ -46,8 +41,6 @@ struct Painter<'a> {
     layout: &'a Layout,
     results: &'a Results<'a>,
     labels: &'a Labels<'a>,
-    /// Whether the chart is for the CSV.
-    is_data: bool,
     caveats: Caveats,
     /// In the present panel, the largest value, and the most that was cut off an interval.
     largest: f64,
@@ -59,16 +52,8 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     if !layout.summary.is_whole(results, &layout.configurations) {
         return None;
     }
-    let painter = |is_data| Painter {
-        layout,
-        results,
-        labels,
-        is_data,
-        caveats: Caveats::default(),
-        largest: 0.0,
-        cut: 0.0,
-    };
-    let (data, mut painter) = (painter(true).chart(), painter(false));
+    let mut painter =
+        Painter { layout, results, labels, caveats: Caveats::default(), largest: 0.0, cut: 0.0 };
     let mut shown = painter.chart();
     let kind = layout.figure.kind;
     let summarised = |errors| SeedsShown::Summarised { errors };
@@ -103,7 +88,7 @@ pub(super) fn chart(layout: &Layout, results: &Results<'_>, labels: &Labels<'_>)
     });
     let oracles = labels.oracles(&layout.configurations, summary.compare, &Vec::from_iter(texts));
     let note = Note::new(text, oracles);
-    Some(Drawn { data, shown: Chart { note: note.whole(), ..shown }, note })
+    Some(Drawn { chart: Chart { note: note.whole(), ..shown }, note })
 }
 
 /// Returns the points of a CDF through evenly spaced quantiles, in percent.
@@ -140,16 +125,9 @@ impl Painter<'_> {
 
     /// Returns the name of a series.
     fn name(&self, part: &Part, group: &Group) -> String {
-        let (design, metric) = (&self.results.study.design, &part.metrics[group.metric]);
-        let level = |&(factor, level): &(usize, usize)| match self.is_data {
-            true => design.spoken(factor, level),
-            false => self.labels.spoken(factor, level),
-        };
+        let level = |&(factor, level): &(usize, usize)| self.labels.spoken(factor, level);
         let has_several = part.metrics.len() > 1 && self.layout.figure.kind != Kind::Scatter;
-        let metric = has_several.then(|| match self.is_data {
-            true => metric.stored_name().to_owned(),
-            false => self.labels.metric(metric),
-        });
+        let metric = has_several.then(|| self.labels.metric(&part.metrics[group.metric]));
         group.levels.iter().map(level).chain(metric).collect::<Vec<_>>().join(", ")
     }
 
@@ -183,7 +161,7 @@ impl Painter<'_> {
     fn title(&self, part: &Part) -> String {
         let design = &self.results.study.design;
         let factor = self.layout.panels_by().and_then(|name| design.factor(name, "").ok());
-        factor.filter(|_| !self.is_data).map_or(part.title.clone(), |factor| {
+        factor.map_or(part.title.clone(), |factor| {
             self.labels
                 .spoken(factor, design.configurations[part.series[0].configurations[0]][factor])
         })
@@ -241,11 +219,7 @@ impl Painter<'_> {
             self.layout.configurations.iter().map(|&it| design.configurations[it][factor]),
         );
         levels.sort_unstable();
-        let category = |&level: &usize| match self.is_data {
-            true => design.factors[factor].levels[level].clone(),
-            false => self.labels.level(factor, level),
-        };
-        let categories = levels.iter().map(category).collect();
+        let categories = levels.iter().map(|&level| self.labels.level(factor, level)).collect();
         (levels, Axis { categories, ..self.axis(name, self.labels.factor(factor)) })
     }
 
@@ -273,7 +247,6 @@ impl Painter<'_> {
         let Summary { statistic, error, compare } = self.layout.summary;
         let (y, uncut) = (sample.statistic(statistic).unwrap_or(f64::NAN), sample.error(error));
         let y_error = uncut.map(|ends| match metric {
-            _ if self.is_data => ends,
             Some(metric) => metric.within_range(ends, y, compare),
             None => ends.map(|percent| percent.clamp(0.0, 100.0)),
         });
@@ -349,10 +322,7 @@ impl Painter<'_> {
         let panel = Panel::new(self.title(part), x, y, all);
         let lengths = || panel.x.categories.iter().map(|it| it.chars().count());
         // One long name needs as much room as if all were so long.
-        let name_length = match self.is_data {
-            true => lengths().sum(),
-            false => lengths().max().unwrap_or(0) * lengths().count(),
-        };
+        let name_length = lengths().max().unwrap_or(0) * lengths().count();
         if layout.figure.kind == Kind::Bars
             && name_length * layout.panels.len().min(2) > UPRIGHT_MAX
         {
@@ -481,8 +451,8 @@ impl Painter<'_> {
         let (_, quantiles) = part
             .curve_of(&self.results.study.design.configurations[group.configurations[0]])
             .expect("the layout is checked");
-        let (own, name) = (if self.is_data { "here" } else { OWN }, self.name(part, group));
-        let name = format!("{own}{}{name}: {value}", if name.is_empty() { "" } else { ", " });
+        let name = self.name(part, group);
+        let name = format!("{OWN}{}{name}: {value}", if name.is_empty() { "" } else { ", " });
         Series::new(name, Mark::Points, [Datum { y: rank(quantiles, datum.x), ..datum }])
             .coloured(Colour::Ink)
     }

@@ -11,7 +11,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::variables::Release;
 use crate::chart::look::{Hue, Marker};
 
 /// Names with values, in the order of the file.
@@ -21,11 +20,6 @@ pub(super) type Map = serde_json::Map<String, Value>;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Study {
-    /// The version of the study's defaults: 1 or 2. Write 2 in a new study. It gives all policies one queue order, ends
-    /// averages over time with the arrivals, and has confidence intervals that respect skew. The default is 1.
-    #[serde(default, skip_serializing_if = "Version::is_first")]
-    #[schemars(with = "u8", range(min = 1, max = 2))]
-    pub version: Version,
     /// The title of the HTML report.
     pub title: Option<String>,
     /// An introductory paragraph below the report's title.
@@ -77,42 +71,6 @@ pub(super) struct Study {
     pub notes: Option<Notes>,
     /// Settings that `--quick` overrides to run a smaller version of the study.
     pub quick: Option<Quick>,
-    /// The last release whose options a variable of the same name sets.
-    #[serde(skip)]
-    pub read_as: Release,
-}
-
-/// The defaults with which a study is read. A version never changes its results.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "u64", into = "u64")]
-pub(super) enum Version {
-    #[default]
-    First = 1,
-    Second = 2,
-}
-
-impl Version {
-    pub(super) fn is_first(&self) -> bool {
-        *self == Self::First
-    }
-}
-
-impl TryFrom<u64> for Version {
-    type Error = String;
-
-    fn try_from(number: u64) -> Result<Self, String> {
-        match number {
-            1 => Ok(Self::First),
-            2 => Ok(Self::Second),
-            _ => Err(format!("this program knows the versions 1 and 2, and not {number}")),
-        }
-    }
-}
-
-impl From<Version> for u64 {
-    fn from(version: Version) -> Self {
-        version as Self
-    }
 }
 
 /// The look of a level in figures.
@@ -423,6 +381,10 @@ pub struct Source {
     file: Option<String>,
     pub(super) text: String,
     pub(super) study: Study,
+    /// The field `version`, which only [`stored`](super::stored) reads.
+    pub(super) version: Option<Value>,
+    /// The values that replace the defaults of studies, as in [`Planned`](super::plan::Planned).
+    pub(super) defaults: Map,
     lines: Lines,
     /// The field of that file from which the study was made, if it is not the whole.
     within: Option<String>,
@@ -430,16 +392,20 @@ pub struct Source {
     pub(super) path: Option<PathBuf>,
 }
 
-/// Reads a document. Messages name `file` and lines only if there is one.
+/// Reads a document, whose fields `prepare` sees first. Messages name `file` and lines only if there is one.
 pub(super) fn parse<T: DeserializeOwned>(
     file: Option<&String>,
     text: &str,
     expected: &str,
+    prepare: impl FnOnce(&mut Map) -> Result<(), Mistake>,
 ) -> anyhow::Result<(T, Lines)> {
     let place = |line| file.map_or(String::new(), |file| format!("{file}:{line}: "));
-    let Entry { lines, spec } = jobfile::parse_document::<Value>(text)
+    let Entry { lines, mut spec } = jobfile::parse_document::<Value>(text)
         .map_err(|fault| anyhow!("{}{}", place(fault.line), fault.problem))?;
-    anyhow::ensure!(spec.is_object(), "{}expected {expected}", place(lines.first()));
+    let Some(fields) = spec.as_object_mut() else {
+        anyhow::bail!("{}expected {expected}", place(lines.first()));
+    };
+    prepare(fields).map_err(|mistake| error_in(file, &lines, mistake))?;
     let read = serde_path_to_error::deserialize(spec).map_err(|error| {
         let (field, problem) = (error.path().to_string(), error.into_inner().to_string());
         let named = if field == "." { String::new() } else { format!("field `{field}`: ") };
@@ -473,9 +439,22 @@ impl Source {
     /// # Errors
     /// If it is no study.
     pub fn parse(file: Option<String>, text: String) -> anyhow::Result<Self> {
-        let (study, lines) =
-            parse(file.as_ref(), &text, "a study, which begins like `run: replay`")?;
-        Ok(Self { file, text, study, lines, within: None, path: None })
+        let mut version = None;
+        let expected = "a study, which begins like `run: replay`";
+        let (study, lines) = parse(file.as_ref(), &text, expected, |fields| {
+            version = fields.shift_remove("version");
+            Ok(())
+        })?;
+        Ok(Self {
+            file,
+            text,
+            study,
+            version,
+            defaults: Map::new(),
+            lines,
+            within: None,
+            path: None,
+        })
     }
 
     /// Lets messages point to the field of another file, from which the study was made.

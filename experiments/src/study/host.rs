@@ -47,13 +47,13 @@ pub trait Host: Debug + Sync {
     }
 
     /// Adds the policies that these names find in files, such as `mine.py:balanced`, if the host runs code. It is called
-    /// at most once, before anything else. This is unstable.
+    /// at most once, before anything else.
     fn load_policies(&self, _names: &[String], _stores_inputs: bool) -> anyhow::Result<()> {
         Ok(())
     }
 
     /// Does the same for a study whose `text` lies in a `folder` with stored code. The policies and metric functions that
-    /// the study names and that exist nowhere else come from there. It may change the working directory. This is unstable.
+    /// the study names and that exist nowhere else come from there. It may change the working directory.
     fn load_stored_code(
         &self,
         _folder: &Path,
@@ -64,32 +64,32 @@ pub trait Host: Debug + Sync {
         self.load_policies(names, stores_inputs)
     }
 
-    /// Whether runs share a function that may keep state, so that they should take turns. This is unstable.
+    /// Whether runs share a function that may keep state, so that they should take turns.
     fn shares_functions(&self) -> bool {
         false
     }
 
-    /// Returns the user's code, if the host runs any. This is unstable.
+    /// Returns the user's code, if the host runs any.
     fn code(&self) -> Option<&Code> {
         None
     }
 
-    /// Returns a hash of all code and packages that a run of this policy uses, if the host runs code. This is unstable.
+    /// Returns a hash of all code and packages that a run of this policy uses, if the host runs code.
     fn code_key(&self, _policy: &str) -> Option<String> {
         None
     }
 
-    /// Returns the temporary folder to which the host has written data frames. This is unstable.
+    /// Returns the temporary folder to which the host has written data frames.
     fn frame_folder(&self) -> Option<PathBuf> {
         None
     }
 
-    /// Does the same as [`Host::with_policy`], with the policy's parameters and the metric functions. This is unstable.
+    /// Does the same as [`Host::with_policy`], with the policy's parameters and the metric functions.
     fn with_code(&self, call: Call<'_>, run: WithPolicy<'_>) -> anyhow::Result<Measured> {
         self.with_policy(call.policy, call.is_replay, run)
     }
 
-    /// Returns how the user turns on the option with this name, such as `with-inputs`. This is unstable.
+    /// Returns how the user turns on the option with this name, such as `with-inputs`.
     fn spell_flag(&self, name: &str) -> String {
         format!("--{name}")
     }

@@ -19,6 +19,7 @@ use super::code::Call;
 use super::file::{Map, Run};
 use super::host::{Host, WithPolicy};
 use super::inputs::{FRAMES, copies_in, frames_in};
+use super::options::written;
 use super::plan::Plan;
 use super::reads::Reads;
 use super::report::Manifest;
@@ -37,13 +38,10 @@ pub(crate) struct Request {
     pub trace_sha256: String,
     /// Whether the trace is drawn from a model.
     pub is_generated: bool,
-    /// Whether the values of the arguments alone decide if a job log is a pool. In earlier plans, writing one did.
-    #[serde(default)]
-    pub pools_by_value: bool,
     /// The values that the study gives to parameters of a custom policy.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub parameters: Map,
-    /// Those of the arguments that the study's version has added, and not its author.
+    /// Those of the arguments that are defaults of studies, which the author has not written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub defaults: Vec<String>,
     /// SHA-256 of the resolved options, the trace, the program, and the user's code with its parameters.
@@ -141,11 +139,7 @@ pub(super) enum Refusal {
     Trace(anyhow::Error),
 }
 
-const PER_PROCESSOR: &str = "--per-processor";
-
-/// The options that took a job log off its pool in earlier plans even at their defaults.
-const ONCE_PER_PROCESSOR: [&str; 4] =
-    ["--policy=", "--accounting=", "--decision-time=", "--cells="];
+pub(super) const PER_PROCESSOR: &str = "--per-processor";
 
 type Reading = Arc<OnceLock<Result<Arc<Input>, String>>>;
 
@@ -219,17 +213,6 @@ impl<'h> Lab<'h> {
         result
     }
 
-    /// Does work that may fail, in which case the files that it has read are no inputs of the study.
-    pub(super) fn attempt<T>(&self, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
-        let files = self.files();
-        let inputs = lock(&self.inputs).clone();
-        work().inspect_err(|_| {
-            *lock(&self.files) = files;
-            // Only the first reading of a trace records its files.
-            *lock(&self.inputs) = inputs;
-        })
-    }
-
     /// Returns the input files that were read so far.
     pub(super) fn files(&self) -> BTreeSet<PathBuf> {
         lock(&self.files).clone()
@@ -297,13 +280,31 @@ impl<'h> Lab<'h> {
         setups.filter(|it| seen.insert(it.input_key())).flat_map(|it| self.input(&it)).collect()
     }
 
-    /// Returns the arguments that version 2 adds to these. An option that the study sets keeps its value.
-    pub(super) fn defaults_for(&self, run: Run, arguments: &[String]) -> Vec<String> {
+    /// Returns the arguments that make a configuration comparable, for the options that it does not set. `replaced` has
+    /// other values for some of them.
+    pub(super) fn defaults_for(
+        &self,
+        run: Run,
+        arguments: &[String],
+        replaced: &Map,
+    ) -> Vec<String> {
         // What is wrong with a configuration is told when it is requested.
-        let defaults = self.setup(run, arguments, false).map(|setup| comparable_defaults(&setup));
+        let Ok(setup) = self.setup(run, arguments, false) else { return Vec::new() };
         let is_set = |name: &str| arguments.iter().any(|argument| option_of(argument) == name);
-        let missing = defaults.unwrap_or_default().into_iter().filter(|[name, _]| !is_set(name));
-        missing.map(|[name, value]| format!("--{name}={value}")).collect()
+        // An export brings the end of its averages.
+        let is_of_export = |name: &str| {
+            name == "average-until"
+                && setup.replay().is_some_and(|replay| replay.average_until.is_some())
+        };
+        let argument = |[name, usual]: [&str; 2]| {
+            let value = replaced.get(name).filter(|_| !is_of_export(name)).and_then(written);
+            format!("--{name}={}", value.as_deref().unwrap_or(usual))
+        };
+        comparable_defaults(&setup)
+            .into_iter()
+            .filter(|[name, _]| !is_set(name))
+            .map(argument)
+            .collect()
     }
 
     /// Gives all configurations of a study the same model of the machines: no job log is a pool if one cannot be.
@@ -371,7 +372,6 @@ impl<'h> Lab<'h> {
             trace,
             trace_sha256,
             is_generated: input.is_generated(),
-            pools_by_value: true,
             parameters,
             defaults: Vec::new(),
             hash,
@@ -380,17 +380,13 @@ impl<'h> Lab<'h> {
 
     /// Makes the request of another process, or of another build, again in this one.
     pub(super) fn again(&self, stored: &Request) -> anyhow::Result<Request> {
-        let mut arguments = stored.arguments.clone();
-        let needed_processors =
-            |it: &String| ONCE_PER_PROCESSOR.iter().any(|name| it.starts_with(name));
-        if stored.run == Run::Replay
-            && !stored.pools_by_value
-            && arguments.iter().any(needed_processors)
-        {
-            arguments.push(PER_PROCESSOR.to_owned());
-        }
         let request = self.reading(|| {
-            self.request(stored.run, arguments, stored.parameters.clone(), stored.resample)
+            self.request(
+                stored.run,
+                stored.arguments.clone(),
+                stored.parameters.clone(),
+                stored.resample,
+            )
         });
         let request = request.map_err(|(Refusal::Options(error) | Refusal::Trace(error))| error)?;
         let (trace, listed, found) =

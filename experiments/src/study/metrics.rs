@@ -1,6 +1,7 @@
 //! The metrics of a study: the built-in ones, and those of the user's metric functions.
 //!
 //! A function `late` yields the metric `late` if it returns a number, and `late.KEY` for each key if it returns several.
+//! It takes the place of a built-in metric of its name, so a new metric breaks no study.
 
 use std::collections::BTreeSet;
 
@@ -13,23 +14,6 @@ use super::file::{Mistake, Panels, Run, mistake};
 use super::plan::Planned;
 use super::results::Records;
 use super::view::{Metric, TAKEN};
-
-/// The built-in metrics of release 0.5, whose names no function may have. Never extend this list: a newer built-in metric
-/// yields to a function of its name, so that old studies keep working.
-const RESERVED_KEYS: &str = "\
-    wait_s completion_time_s bounded_slowdown censored_jobs timeouts makespan_s fairness \
-    task_hours_waited initial_task_hours_waited initial_tasks_left cpu_waiting ram_waiting \
-    gpu_waiting cpu_allocation memory_allocation gpu_allocation stranded_cpu stranded_memory \
-    stranded_gpu fragmentation empty_machines preemptions evictions_per_task_week \
-    lost_work_core_hours goodput spread scheduler_wait_s scheduler_busyness conflict_fraction \
-    unscheduled_jobs cpu_shortages memory_shortages cpu_unserved memory_shortage_share \
-    machine_exposure rack_exposure machine_failures rack_failures task_recovery_s recovery_s \
-    recovery_max_s migrations large_task_wait_s machines lower_bound demand_waiting \
-    recorded_wait_s wait_over_recorded wait_rank_correlation placement_slowdown \
-    work_per_core_hour work_per_gpu_hour resizes cost cost_lower_bound energy_kwh carbon_kg \
-    machines_rented tasks_disrupted tasks_interrupted nodes nodes_in_use peak_nodes_in_use \
-    offered_load placed_by_policy eviction_rate task_wait_s job_slowdown schedule \
-    waiting_tasks_over_time cpu_allocation_over_time";
 
 impl Planned {
     /// Returns the function that computes a metric, unless the metric is built in.
@@ -84,13 +68,10 @@ impl Planned {
                     format!("the function `{name}` takes a replay, which needs `run: replay`"),
                 );
             }
-            let is_reserved = RESERVED_KEYS.split_whitespace().any(|key| key == name);
-            if is_reserved || TAKEN.contains(&name.as_str()) || name == "failed" {
+            if TAKEN.contains(&name.as_str()) || name == "failed" {
                 return mistake(
                     "metrics",
-                    format!(
-                        "`{name}` is the name of a built-in metric or file: rename the function"
-                    ),
+                    format!("`{name}` has a meaning in the study's files: rename the function"),
                 );
             }
         }
@@ -150,7 +131,7 @@ impl Planned {
             .iter()
             .flat_map(|&key| [key.to_owned(), format!("{key}.mean")])
             .filter(|name| {
-                self.shows_asked_metrics
+                self.study.run == Run::Replay
                     && measured.contains(&name.as_str())
                     && !self.suited.contains(name)
             });

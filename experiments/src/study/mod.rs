@@ -6,7 +6,7 @@
 //!
 //! - `file`, `schema` and `options`: the format.
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
-//!   `variables`: whether a factor that is used as `${NAME}` also sets an option.
+//!   `variables`: the factors that are used as `${NAME}`.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
 //! - `runner`: does the runs of studies and of presets. `bundle`, `submission` and `on_cell`: in other processes.
@@ -15,6 +15,7 @@
 //! - `metrics`: which metrics there are. `cautions`, `confounders` and `traps`: what stands above the results.
 //! - `report`, `page` and `verify`: the folder, its page, and its repetition.
 //!   `inputs`: the input files, and their copies in the folder. `received`: extends a folder that somebody else has made.
+//! - `stored`: the plans and files of earlier releases.
 //! - `benchmark`: many studies with one scorecard. `why`: why a policy loses a case.
 
 mod benchmark;
@@ -45,6 +46,7 @@ mod results;
 pub(crate) mod runner;
 mod schema;
 mod store;
+mod stored;
 mod submission;
 mod table;
 mod traps;
@@ -66,7 +68,7 @@ pub use self::file::Source;
 pub use self::host::{Host, WithPolicy};
 use self::inputs::{Copies, Input};
 use self::lab::Lab;
-use self::plan::{PLAN, Plan, VERSION};
+use self::plan::{PLAN, PLAN_VERSION, Plan, Planned};
 use self::reads::ToDo;
 use self::received::Received;
 use self::report::{Files, Manifest};
@@ -163,7 +165,7 @@ pub struct Status {
     pub commands: Vec<String>,
     /// Whether the page and all other files were written.
     pub is_written: bool,
-    /// The warnings without which the results would mislead. The text has them too. This is unstable.
+    /// The warnings without which the results would mislead. The text has them too.
     pub warnings: Vec<String>,
     /// What to tell the user.
     pub text: String,
@@ -180,13 +182,16 @@ pub fn is_study(folder: &Path) -> bool {
 /// # Errors
 /// If the study or an option is wrong, or the folder cannot be written. A run that fails is no error.
 pub fn run(source: &Source, args: &StudyArgs, host: &dyn Host) -> anyhow::Result<Status> {
+    let received = Received::around(source)?;
+    let source =
+        received.as_ref().map_or_else(|| source.clone(), |folder| folder.complete(source, host));
     let policies = plan::policy_names(&source.study, args.quick);
     let sources = [(String::new(), source.clone())];
-    let Some(received) = Received::around(source)? else {
+    let Some(received) = received else {
         host.load_files_among(&policies, args.with_inputs)?;
         return run_all(None, None, &sources, args, host);
     };
-    let args = received.load_code(source, &policies, args, host)?;
+    let args = received.load_code(&source, &policies, args, host)?;
     run_from(Some(&received), None, None, &sources, &args, host)
 }
 
@@ -216,15 +221,16 @@ fn run_from(
     if let Some(received) = received {
         lab.substitute = inputs::or_stored_in(&received.folder, lab.substitute);
     }
-    let studies =
-        sources.iter().map(|(prefix, source)| variables::plan(prefix, source, args.quick, &lab));
+    let studies = sources
+        .iter()
+        .map(|(prefix, source)| Planned::new(prefix.clone(), source, args.quick, &lab));
     let studies = studies.collect::<anyhow::Result<_>>()?;
     let inputs = lab
         .files()
         .into_iter()
         .map(|path| Input::of_option(&path, &lab.substitute, args.with_inputs));
     let plan = Plan {
-        schema_version: VERSION,
+        schema_version: PLAN_VERSION,
         heading,
         benchmark,
         program: lab.program.clone(),
@@ -234,6 +240,7 @@ fn run_from(
         inputs: inputs.collect::<anyhow::Result<_>>()?,
         stores_inputs: args.with_inputs,
         studies,
+        file_sha256: None,
     };
     report::check(&args.out, &plan)?;
     let jobs = plan.jobs();

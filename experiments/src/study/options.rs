@@ -33,10 +33,7 @@ pub(super) fn written(value: &Value) -> Option<String> {
 
 impl Known {
     pub(super) fn of(run: Run) -> Self {
-        Self::with_parser(run, run.command().parser())
-    }
-
-    pub(super) fn with_parser(run: Run, mut parser: clap::Command) -> Self {
+        let mut parser = run.command().parser();
         parser.build();
         Self { run, parser }
     }
@@ -154,7 +151,7 @@ impl Known {
     }
 }
 
-/// Whether a run takes several values. Those with a delimiter are for `experiments replay`.
+/// Whether a run takes several values. A run takes only one value of an option with a delimiter.
 fn repeats(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Append) && arg.get_value_delimiter().is_none()
 }

@@ -15,18 +15,21 @@ use super::benchmark::Benchmark;
 use super::code::{Code, check_parameters, parameter_name, parameters_of};
 use super::confounders::{self, Confounder};
 use super::design::{Design, Setting, design};
-use super::file::{Compare, Mistake, Notes, Run, Source, Study, mistake};
+use super::file::{Compare, Map, Mistake, Notes, Source, Study, mistake};
 use super::inputs::{FRAMES, Input};
 use super::lab::{Lab, Refusal, Request, Variation};
 use super::options::Known;
 use super::runner::{Job, Origin, What};
-use super::{figure, labels, table, view};
+use super::{figure, labels, stored, table, view};
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
 
 pub(super) const PLAN: &str = "plan.json";
 
-/// Version of the keys of a plan, of its bundles and of stored runs.
+/// Version of the keys of a plan.
+pub(super) const PLAN_VERSION: u32 = 2;
+
+/// Version of the keys of a manifest, a bundle and a submission.
 pub(super) const VERSION: u32 = 1;
 
 /// Studies that share a folder and a page.
@@ -50,6 +53,9 @@ pub(super) struct Plan {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stores_inputs: bool,
     pub studies: Vec<Planned>,
+    /// SHA-256 of the file that the plan was read from. An upgraded plan has other bytes.
+    #[serde(skip)]
+    pub file_sha256: Option<String>,
 }
 
 /// A study with its runs.
@@ -76,9 +82,9 @@ pub(super) struct Planned {
     /// The names of the user's functions that compute metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metric_functions: Vec<String>,
-    /// Whether default tables and figures include what the options ask to measure. Those of earlier plans do not.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub shows_asked_metrics: bool,
+    /// The values that replace the defaults of studies, by option, because the folder's first runs had them.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub defaults: Map,
 }
 
 /// The requests of a study whose options use `${seed}`.
@@ -151,21 +157,30 @@ impl Plan {
 
     pub(super) fn origin(&self) -> Origin {
         let (program, own_policies) = (self.program.clone(), self.own_policies.clone());
-        Origin {
-            plan: sha256(&self.bytes()),
-            program,
-            own_policies,
-            code: self.code.clone(),
-            preset: None,
-        }
+        Origin { plan: self.sha256(), program, own_policies, code: self.code.clone(), preset: None }
     }
 
     pub(super) fn bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("keys are strings, and no value refuses")
     }
 
+    /// Returns the hash of the plan's file.
+    pub(super) fn sha256(&self) -> String {
+        self.file_sha256.clone().unwrap_or_else(|| sha256(&self.bytes()))
+    }
+
     pub(super) fn read(folder: &Path) -> anyhow::Result<Self> {
-        let plan: Self = read_json(&folder.join(PLAN))?;
+        let path = folder.join(PLAN);
+        let (bytes, version) = read_versioned(&path, &[stored::PLAN_VERSION, PLAN_VERSION])?;
+        let plan = match version {
+            PLAN_VERSION => serde_json::from_slice(&bytes),
+            _ => serde_json::from_slice(&bytes).and_then(|mut json| {
+                stored::upgrade_plan(&mut json);
+                serde_json::from_value(json)
+            }),
+        };
+        let plan =
+            Self { file_sha256: Some(sha256(&bytes)), ..plan.with_context(|| damaged(&path))? };
         let is_whole = |it: &Planned| {
             let Design { factors, configurations, baseline, seeds, .. } = &it.design;
             let is_level = |factor: usize, level: usize| {
@@ -193,8 +208,7 @@ impl Plan {
                     .flat_map(|code| code.files.keys())
                     .all(|name| super::report::is_inside(name))
                 && plan.benchmark.as_ref().is_none_or(|it| it.has_studies(plan.studies.len())),
-            "`{}` is damaged",
-            folder.join(PLAN).display()
+            damaged(&path)
         );
         Ok(plan)
     }
@@ -209,21 +223,30 @@ pub(super) fn policy_names(study: &Study, is_quick: bool) -> Vec<String> {
     distinct(settings.filter_map(|setting| setting.value.as_str().map(str::to_owned)))
 }
 
-/// Reads a file of this version.
-pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+fn damaged(path: &Path) -> String {
+    format!("`{}` is damaged", path.display())
+}
+
+/// Returns the bytes of a JSON file and its schema version, which has to be a known one.
+fn read_versioned(path: &Path, known: &[u32]) -> anyhow::Result<(Vec<u8>, u32)> {
     #[derive(Deserialize)]
     struct Head {
         schema_version: u32,
     }
     let shown = path.display();
     let bytes = std::fs::read(path).with_context(|| format!("cannot read `{shown}`"))?;
-    let damaged = || format!("`{shown}` is damaged");
-    let Head { schema_version } = serde_json::from_slice(&bytes).with_context(damaged)?;
+    let Head { schema_version } = serde_json::from_slice(&bytes).with_context(|| damaged(path))?;
     ensure!(
-        schema_version == VERSION,
-        "`{shown}` has schema version {schema_version}; this program reads only version {VERSION}"
+        known.contains(&schema_version),
+        "`{shown}` has schema version {schema_version}, which this program does not read"
     );
-    serde_json::from_slice(&bytes).with_context(damaged)
+    Ok((bytes, schema_version))
+}
+
+/// Reads a file of [`VERSION`].
+pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    let (bytes, _) = read_versioned(path, &[VERSION])?;
+    serde_json::from_slice(&bytes).with_context(|| damaged(path))
 }
 
 impl Planned {
@@ -236,12 +259,13 @@ impl Planned {
     ) -> anyhow::Result<Self> {
         let (study, known) = (source.study.clone(), Known::of(source.study.run));
         let plan = || {
+            stored::check_version(source)?;
             let (design, options) = design(&study, is_quick, &known)?;
             let (requests, suited, notes) = Default::default();
             let mut planned = Self {
                 prefix,
                 text: source.text.clone(),
-                shows_asked_metrics: study.run == Run::Replay,
+                defaults: source.defaults.clone(),
                 study,
                 design,
                 requests,
@@ -339,7 +363,7 @@ impl Planned {
         known: &Known,
         lab: &Lab<'_>,
     ) -> Result<Vec<Request>, Mistake> {
-        let Study { run, resample, version, .. } = self.study;
+        let Study { run, resample, .. } = self.study;
         let mut command_lines = Self::command_lines(options, &seed.to_string(), known)?;
         lab.share_machine_model(run, &mut command_lines);
 
@@ -347,8 +371,7 @@ impl Planned {
         for (configuration, (settings, mut arguments)) in
             options.iter().zip(command_lines).enumerate()
         {
-            let defaults =
-                if version.is_first() { Vec::new() } else { lab.defaults_for(run, &arguments) };
+            let defaults = lab.defaults_for(run, &arguments, &self.defaults);
             arguments.extend(defaults.clone());
             let with_seed: Vec<Setting> =
                 settings.iter().map(|setting| setting.with_seed(&seed.to_string())).collect();

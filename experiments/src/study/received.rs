@@ -14,7 +14,7 @@ use super::plan::{Plan, Unit};
 use super::report::{Manifest, STUDY};
 use super::results::Records;
 use super::store::{Record, Store};
-use super::{StudyArgs, is_study};
+use super::{StudyArgs, is_study, stored};
 use crate::manifest::COMMIT;
 use crate::number::counted;
 
@@ -38,6 +38,14 @@ impl Received {
         // A `plan.json` of something else, or a damaged one, has nothing to offer. The study may need nothing either.
         let Ok(plan) = Plan::read(shown) else { return Ok(None) };
         Ok(Some(Self { folder: absolute(shown)?, shown: shown.to_owned(), plan }))
+    }
+
+    /// Returns the folder's study with the settings of its runs that the text does not state.
+    pub(super) fn complete(&self, source: &Source, host: &dyn Host) -> Source {
+        match self.plan.studies.iter().find(|planned| planned.prefix.is_empty()) {
+            Some(planned) => stored::with_settings_of(planned, source, &|text| host.note(text)),
+            None => source.clone(),
+        }
     }
 
     /// Lets the host load the policies and the stored code. Returns the options with which the study then runs.

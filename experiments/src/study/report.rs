@@ -281,8 +281,7 @@ impl Files {
         let (study, mut views) = (results.study, Vec::new());
         for layout in figure::all(study).expect(CHECKED) {
             let name = format!("{}{}", study.prefix, layout.figure.name);
-            let Some(draw::Drawn { data, shown, note }) = draw::chart(&layout, results, labels)
-            else {
+            let Some(draw::Drawn { chart, note }) = draw::chart(&layout, results, labels) else {
                 views.push(json!({ "name": name, "shown": null }));
                 continue;
             };
@@ -293,13 +292,13 @@ impl Files {
             // With `notes: caption`, users put the file after words of their own.
             let is_for_paper = caption.is_some() || study.study.notes.is_none();
             let caption = caption.unwrap_or_else(|| {
-                format!("{}.{}", shown.title, caption::common_options(study, configurations))
+                format!("{}.{}", chart.title, caption::common_options(study, configurations))
             });
             let place = study.study.notes.unwrap_or(Notes::Caption);
             let (below, caption_file) =
                 placed(place, &name, is_for_paper.then_some(&caption), &note);
-            let mut files = vec![shown.svg_file(&name), data.csv_file(&name)];
-            files.extend(shown.pdf_files(&name, &below).into_iter().chain(caption_file));
+            let mut files = vec![chart.svg_file(&name), chart.csv_file(&name)];
+            files.extend(chart.pdf_files(&name, &below).into_iter().chain(caption_file));
             let shown = ShownFigure::of_files(&files);
             views.push(json!({ "name": name, "caption": caption, "shown": shown }));
             self.outputs.extend(files);
@@ -366,7 +365,7 @@ impl Files {
             commit: plan.commit.clone(),
             program: plan.program.clone(),
             written_by: COMMIT.to_owned(),
-            plan: sha256(&plan.bytes()),
+            plan: plan.sha256(),
             traces: traces.into_iter().map(|(name, hash)| (name.clone(), hash.clone())).collect(),
             inputs: inputs.to_vec(),
             run_count: records.len() + failures.len(),

@@ -1,13 +1,12 @@
 //! The numbers of a study: by run, as statistics over seeds, and as CSV.
 
 use std::collections::BTreeMap;
-use std::sync::{LazyLock, Mutex, PoisonError};
 
 use fauxmaster::skewed_interval::{Sampling, skewed_interval};
-use fauxmaster::stats::difference_of;
 use warnings::Warning;
 
-use super::file::{Compare, Error, Statistic, Version};
+use super::design::TALLY_COLUMNS;
+use super::file::{Compare, Error, Statistic};
 use super::plan::Planned;
 use super::store::Record;
 use crate::chart::table::text;
@@ -40,8 +39,6 @@ pub(super) struct Sample {
     pub compared: Option<f64>,
     pub is_censored: bool,
     pub is_bootstrap: bool,
-    /// The version of the study, which decides how its confidence interval is found.
-    pub version: Version,
 }
 
 /// How a configuration fares against its baseline, over the seeds in which both have a value.
@@ -53,17 +50,6 @@ pub(super) struct Tally {
     /// The numbers of seeds in which the value is below and above that of the baseline.
     pub lower_count: usize,
     pub higher_count: usize,
-}
-
-/// Returns Student's quantile for a 95 % confidence interval from so many values. It takes a search to find.
-fn student(count: usize) -> f64 {
-    static KNOWN: LazyLock<Mutex<BTreeMap<usize, f64>>> = LazyLock::new(Mutex::default);
-    *KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry(count).or_insert_with(|| {
-        // This sample has the mean 1 and the standard error 1.
-        let mut sample = vec![0.0; count];
-        sample[0] = count as f64;
-        difference_of(&sample).interval.map_or(f64::NAN, |it| it.high - 1.0)
-    })
 }
 
 impl Compare {
@@ -82,7 +68,6 @@ impl Sample {
     pub(super) fn of(study: &Planned, configuration: usize) -> Self {
         Self {
             is_bootstrap: study.sampling(configuration) == Sampling::Bootstrap,
-            version: study.study.version,
             ..Self::default()
         }
     }
@@ -124,17 +109,10 @@ impl Sample {
             Error::Range => {
                 Some(values.iter().fold([mean; 2], |[low, high], &it| [low.min(it), high.max(it)]))
             }
-            Error::Ci if self.version == Version::Second => {
+            Error::Ci => {
                 let sampling =
                     if self.is_bootstrap { Sampling::Bootstrap } else { Sampling::Independent };
                 skewed_interval(values, sampling).map(|interval| [interval.low, interval.high])
-            }
-            Error::Ci => {
-                let variance =
-                    values.iter().map(|it| (it - mean).powi(2)).sum::<f64>() / (count - 1) as f64;
-                let half = student(count)
-                    * (variance / if self.is_bootstrap { 1.0 } else { count as f64 }).sqrt();
-                Some([mean - half, mean + half])
             }
         }
     }
@@ -321,8 +299,11 @@ impl<'a> Results<'a> {
             Some(_) => ("baseline,", fields([design.baseline_name().as_str()])),
             None => ("", String::new()),
         };
-        let has_tally = compare.is_some() && !self.study.study.version.is_first();
-        let of_tally = if has_tally { ",ratio,seeds_lower,seeds_higher,significant" } else { "" };
+        // A stored plan may have a factor with the name of such a column.
+        let has_tally = compare.is_some()
+            && design.factors.iter().all(|factor| !TALLY_COLUMNS.contains(&&*factor.name));
+        let of_tally =
+            if has_tally { format!(",{}", TALLY_COLUMNS.join(",")) } else { String::new() };
         let mut csv =
             self.head(&format!("{column}metric,seeds,mean,low,high,censored,covers{of_tally}"));
         for configuration in (0..self.runs.len()).filter(|&it| self.is_whole(it)) {
@@ -414,10 +395,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn intervals_are_students_and_more_resamples_do_not_narrow_them() {
+    fn intervals_build_on_students_and_more_resamples_do_not_narrow_them() {
         // The mean is 2 and the standard deviation 1; Student's quantile for 2 degrees of freedom is 4.3027.
         let sample = Sample { values: vec![1.0, 3.0, 2.0], ..Sample::default() };
-        let half = |sample: &Sample| sample.error(Error::Ci).unwrap()[1] - 2.0;
+        let half = |sample: &Sample| 2.0 - sample.error(Error::Ci).unwrap()[0];
         assert!((half(&sample) - 4.3027 / 3_f64.sqrt()).abs() < 1e-4);
         assert_eq!(sample.error(Error::Range), Some([1.0, 3.0]));
         assert_eq!(
@@ -426,7 +407,7 @@ mod tests {
         );
         let many =
             Sample { values: [1.0, 3.0].repeat(500), is_bootstrap: true, ..Sample::default() };
-        assert!((half(&many) - 1.96).abs() < 0.01);
+        assert_eq!(half(&many), 1.0, "the near end is a percentile of the resamples");
         assert_eq!(Sample { values: vec![1.0], ..sample }.error(Error::Ci), None);
     }
 }

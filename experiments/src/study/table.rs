@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use fauxmaster::metrics::distinct;
 
-use super::file::{self, Compare, Error, Metrics, Mistake, Names, Statistic};
+use super::file::{self, Compare, Metrics, Mistake, Names, Statistic};
 use super::labels::Labels;
 use super::plan::Planned;
 use super::results::{Results, Sample, Tally};
@@ -117,20 +117,14 @@ impl Layout {
         down.sort_unstable();
         down.dedup();
         let mut caveats = Caveats::default();
-        let has_tally = !study.study.version.is_first()
-            && self.summary.compare.is_some()
+        let has_tally = self.summary.compare.is_some()
             && self.summary.statistic == Statistic::Mean
             && self.across.is_none();
         let table = match has_tally {
             true => self.with_tallies(results, labels, &down, &mut caveats),
             false => self.with_metrics_as_columns(results, labels, &down, &mut caveats),
         };
-        let errors = match self.summary.error {
-            Error::Ci if study.study.version.is_first() && caveats.is_cut => "± or in brackets",
-            Error::Ci if study.study.version.is_first() => "±",
-            Error::Ci | Error::Range | Error::None => "In brackets",
-        };
-        let seeds = SeedsShown::Summarised { errors };
+        let seeds = SeedsShown::Summarised { errors: "In brackets" };
         let mut text = self.summary.note((study, labels), &self.configurations, seeds, caveats);
         if let ([metric], Some(_)) = (&self.metrics[..], self.across) {
             text = format!("{}. {text}", labels.measured(metric, self.summary.compare));
@@ -241,9 +235,11 @@ impl Layout {
         let uncut = sample.error(self.summary.error).filter(|[low, high]| low < high);
         let error = uncut.map(|ends| metric.within_range(ends, value, self.summary.compare));
         caveats.is_cut |= error != uncut;
-        let size = error.map_or(0.0, |[low, high]| (high - low) / 2.0).max(value.abs());
         // The far end of a skewed interval must not round the value and the near end away.
-        let size = if sample.version.is_first() || value == 0.0 { size } else { value.abs() };
+        let size = match error {
+            Some([low, high]) if value == 0.0 => (high - low) / 2.0,
+            _ => value.abs(),
+        };
         let is_whole = value.fract() == 0.0
             && error.is_none_or(|ends| ends.iter().all(|it| it.fract() == 0.0));
         // Three digits, and two below 1; nobody needs more than hundredths of a percent, or thousandths.
@@ -259,7 +255,7 @@ impl Layout {
         };
         // An end that is rounded to 0 keeps its sign, which tells whether the interval includes 0.
         let end = |value: f64| match shown(value) {
-            text if self.summary.compare.is_none() || sample.version.is_first() => text,
+            text if self.summary.compare.is_none() => text,
             text if value != 0.0 && text == shown(0.0) => {
                 format!("{}{text}", if value < 0.0 { '−' } else { '+' })
             }
@@ -267,17 +263,8 @@ impl Layout {
         };
         let bound =
             if sample.is_censored && self.summary.compare.is_none() { "≥\u{a0}" } else { "" };
-        let beside = match error {
-            Some([_, high])
-                if self.summary.error == Error::Ci
-                    && error == uncut
-                    && sample.version.is_first() =>
-            {
-                format!("\u{a0}±\u{a0}{}", decimal(high - value, decimals))
-            }
-            Some([low, high]) => format!(" ({} to {})", end(low), end(high)),
-            None => String::new(),
-        };
+        let beside =
+            error.map_or(String::new(), |[low, high]| format!(" ({} to {})", end(low), end(high)));
         let seeds = match sample.absent_count {
             0 => String::new(),
             _ => format!(" [{}]", counted(sample.values.len(), "seed")),

@@ -162,11 +162,6 @@ impl Metric {
         }
     }
 
-    /// Returns its name in the CSV of a figure.
-    pub(super) fn stored_name(&self) -> &str {
-        self.own_label.as_ref().unwrap_or(&self.quantity.label)
-    }
-
     /// Returns the unit of shown values.
     pub(super) const fn unit(&self, compare: Option<Compare>) -> Option<&'static str> {
         match (compare, self.quantity.unit) {
@@ -182,7 +177,7 @@ impl Metric {
         self.unit(compare).map_or(label.to_owned(), |unit| format!("{label} ({unit})"))
     }
 
-    /// Cuts the interval around a shown value at the ends of what the metric can be. Student's interval knows none.
+    /// Cuts the interval around a shown value at the ends of what the metric can be. The interval itself knows none.
     pub(super) fn within_range(
         &self,
         [low, high]: [f64; 2],

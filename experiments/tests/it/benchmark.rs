@@ -36,15 +36,16 @@ fn a_suite_gives_a_scorecard_that_resumes_and_verifies() {
     let said = site.run(&format!("{RUN} --out out"));
     for part in [
         "16 runs, 0 of them",
-        "random-fit loses",
-        "pods (+",
-        "All policies tie in the control case “alike”",
+        "All policies tie, as expected, in the control cases: alike",
         "SKIPPED real: ",
         "--download huawei-east-1",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
-    assert!(site.read("out/scorecard.csv").starts_with("case,policy,seed,kind,machines,bound,"));
+    assert!(
+        site.read("out/scorecard.csv")
+            .starts_with("case,policy,seed,kind,tolerance,machines,bound,")
+    );
     let runs = site.rows("out/scorecard.csv");
     let of = |case, policy, column| numbers(&runs, &[("case", case), ("policy", policy)], column);
     assert_eq!(
@@ -71,10 +72,9 @@ fn a_suite_gives_a_scorecard_that_resumes_and_verifies() {
     let page = site.read("out/index.html");
     assert!(
         page.contains("&lt;b&gt;Mine")
-            && page.contains("version 7: 2 cases")
+            && page.contains("version 7: 1 independent trace and 1 synthetic case")
             && page.contains("1 case skipped")
             && !page.contains("SKIPPED")
-            && page.contains("CPU time per decision")
     );
     assert!(
         site.read("out/scorecard.tex").contains("\\toprule")
@@ -86,7 +86,7 @@ fn a_suite_gives_a_scorecard_that_resumes_and_verifies() {
         site.run(&format!("{RUN} --out out --seeds 3 --scores-only"))
             .contains("18 runs, 12 of them")
     );
-    site.write("out/cases/pods-1/results.csv", "policy,seed,metric,value\n");
+    site.write("out/cases/pods/tolerance-1-seed-1/results.csv", "policy,seed,metric,value\n");
     site.ends(1, "verify out");
 }
 
@@ -116,22 +116,19 @@ fn a_brief_result_has_one_table_one_line_about_skipped_cases_and_the_page() {
 fn a_failed_control_is_an_error_and_an_unsolved_case_no_tie() {
     let small = "until: 2h, cluster: '1:cpu=20,ram=1Ti,gpu=1' }";
     let site = Site::new(&SUITE.replace("until: 2h }", small));
+    let left_out = "which favours the policies with censored results: pods";
     let said = site.run(&format!("{RUN} --cases pods,packed --scores-only --out out"));
-    assert!(
-        said.contains("LEFT OUT pods") && said.contains("samples of “packed” differ only"),
-        "{said}"
-    );
+    assert!(said.contains(left_out) && said.contains("not in the workload: packed"), "{said}");
     let said = site.run(&format!("{RUN} --cases pods,packed --scores-only --brief --out out"));
-    assert!(said.contains("LEFT OUT pods"), "{said}");
-    let table = site.read("out/scorecard.tex");
-    assert!(
-        table.contains("packed &") && !table.contains("pods &") && table.contains("pods"),
-        "{table}"
-    );
+    assert!(said.contains(left_out), "{said}");
+    assert!(site.read("out/scorecard.tex").contains(left_out));
     let site = Site::new(&SUITE.replace("pods:\n", "pods:\n    control: true\n"));
     for option in ["", "--brief"] {
         let (said, _) = site.ends(1, &format!("{RUN} --cases pods --out out {option}"));
-        assert!(said.contains("The control case “pods” FAILS"), "{said}");
+        assert!(
+            said.contains("A control case FAILS, because the policies do not tie: pods"),
+            "{said}"
+        );
     }
 }
 
@@ -192,12 +189,9 @@ fn mistakes_name_their_line_and_field() {
 #[test]
 fn the_quick_suite_needs_no_download_and_shape_fit_beats_chance() {
     let site = Site::new("");
-    let said = site.run("benchmark --quick --seeds 1 --scores-only --policies shape-fit,random-fit --data none --out out");
-    assert!(
-        said.contains("shape-fit loses no case") && said.matches("All policies tie").count() == 2,
-        "{said}"
-    );
-    assert!(said.contains("16 runs") && !said.contains("SKIPPED"), "{said}");
+    let cases = "google-packing,google,vm,gpu,services,unit";
+    let said = site.run(&format!("benchmark --quick --seeds 1 --cases {cases} --policies shape-fit,random-fit --data none --out out"));
+    assert!(said.contains("12 runs") && !said.contains("SKIPPED"), "{said}");
     assert!(numbers(&site.rows("out/summary.csv"), &[("policy", "random-fit")], "mean")[0] > 0.1);
 }
 
@@ -207,7 +201,11 @@ fn every_case_of_the_suite_reads_its_real_trace() {
     let site = Site { environment: vec![("CELL_TRACES_DIR", azure.join(".."))], ..Site::new("") };
     let said =
         site.run("benchmark --seeds 1 --scores-only --policies best-fit --dry-run --out out");
-    assert!(said.ends_with("15 runs: 0 done, 15 to do\n"), "{said}");
+    let cases = include_str!("../../suite.yaml").split_once("\ncases:\n").unwrap().1;
+    let names = cases.lines().filter_map(|line| line.strip_prefix("  ")?.strip_suffix(':'));
+    for name in names.filter(|name| !name.starts_with(' ')) {
+        assert!(said.contains(&format!("cases/{name}/")), "{name}: {said}");
+    }
 }
 
 /// Answers requests on loopback with these bodies, and returns the address and, at the end, the paths that were asked for.

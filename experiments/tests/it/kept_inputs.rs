@@ -1,4 +1,4 @@
-//! No file of a report, a figure or a study replaces an input.
+//! No file of a study replaces an input.
 
 use std::fs;
 
@@ -6,38 +6,6 @@ use crate::site::Site;
 
 const STUDY: &str =
     "{ run: replay, options: { trace: log.swf, warm-up: 0s }, seeds: 1, figures: [] }";
-
-/// Checks that a command is refused, and that neither the input nor any other file in its folder changes.
-#[track_caller]
-fn refuses(site: &Site, line: &str, input: &str) {
-    let folder = input.rsplit_once('/').map_or("", |(folder, _)| folder);
-    let (files, text) = (site.files(folder), site.read(input));
-    let (_, complaint) = site.ends(2, line);
-    assert!(complaint.contains(&format!("would replace the input `{input}`")), "{complaint}");
-    assert_eq!((site.files(folder), site.read(input)), (files, text));
-}
-
-#[test]
-fn a_report_does_not_replace_a_trace_in_its_folder() {
-    let site = Site::new("");
-    site.run("replay --trace log.swf --warm-up 0s --policies best-fit --seeds 1 --out out");
-    // A report of replays has no such file, but removes the files of any earlier report.
-    fs::copy(site.path("log.swf"), site.path("out/free.csv")).unwrap();
-    refuses(
-        &site,
-        "replay --trace out/free.csv --warm-up 0s --policies best-fit --seeds 1 --out out",
-        "out/free.csv",
-    );
-}
-
-#[test]
-fn the_data_of_a_figure_does_not_replace_the_trace() {
-    let site = Site::new("");
-    site.write("jobs.csv", "id,submit,duration,cpu,ram\na,0,1h,1,1Gi\n");
-    site.write("nodes.csv", "name,cpu,ram\nm,4,8Gi\n");
-    let line = "gap --trace jobs:nodes.csv,jobs.csv --at peak --usage-ratio cpu=0.5,ram=0.5 --figure jobs.svg";
-    refuses(&site, line, "jobs.csv");
-}
 
 #[test]
 fn a_study_updates_its_own_files_but_no_other_input() {

@@ -31,7 +31,7 @@ fn the_borg_paper_marks_our_cell_on_the_published_curves() {
     // Figure 7 has a row for each split, with the paper's 15 cells and one mark of ours.
     let rows = site.rows("out/figure-7/figure-7.csv");
     let count = |series: &str| {
-        rows.iter().filter(|it| it["series"] == series && it["y"] == "cells=5").count()
+        rows.iter().filter(|it| it["series"] == series && it["y"] == "5 cells").count()
     };
     assert_eq!((count("the paper’s cells"), count("this study")), (15, 1));
     // Each study stands alone, and names the same runs there.

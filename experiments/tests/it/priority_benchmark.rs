@@ -1,4 +1,4 @@
-//! Suites with the method of version 3: the question about priorities, entrants with options, and thresholds.
+//! The benchmark's question about priorities, entrants with options, and thresholds.
 
 use serde_json::Value;
 
@@ -7,7 +7,6 @@ use crate::site::Site;
 
 const SUITE: &str = "title: Mine
 version: 1
-statistics: paired-v3
 share: 1%
 seeds: 5
 policies: [best-fit, kube-1.34]
@@ -216,15 +215,15 @@ fn a_table_or_figure_has_the_marks_and_the_scope_of_its_own_question() {
 }
 
 #[test]
-fn a_difference_below_the_threshold_gets_no_page_in_any_method() {
+fn a_difference_below_the_threshold_is_a_tie_whichever_method_a_file_names() {
     // Best fit leaves 20 of 24,020 milli-cores unserved, which is below the threshold of 0.1 %, in every sample.
     let suite = |statistics: &str| {
         format!(
-            "{{ title: t, version: 1, statistics: {statistics}, share: 1%, seeds: 5, policies: [best-fit, e-pvm], cases: {{
+            "{{ title: t, version: 1, {statistics} share: 1%, seeds: 5, policies: [best-fit, e-pvm], cases: {{
             busy: {{ question: safety, options: {{ trace: 'jobs:jobs.csv', usage: usage.csv, cluster: '2:cpu=24' }} }} }} }}"
         )
     };
-    for (statistics, verdict) in [("paired", "loss"), ("paired-v3", "tie")] {
+    for statistics in ["", "statistics: paired,", "statistics: paired-v3,"] {
         let site = Site::new(&suite(statistics));
         site.write("jobs.csv", "id,submit,duration,cpu\na,0,3000,1\nb,0,3000,1\n");
         site.write("usage.csv", "id,time,cpu,ram\na,0,12.01,0\nb,0,12.01,0\n");
@@ -233,7 +232,7 @@ fn a_difference_below_the_threshold_gets_no_page_in_any_method() {
         let pair = pairs
             .iter()
             .find(|row| row["measure"] == "cpu_unserved" && row["policy"] == "best-fit");
-        assert_eq!(pair.unwrap()["verdict"], verdict);
+        assert_eq!(pair.unwrap()["verdict"], "tie");
         assert!(site.files("out/why").is_empty(), "{statistics}");
     }
 }
@@ -245,17 +244,16 @@ fn mistakes_name_their_line_and_field() {
         let (_, said) = site.ends(2, RUN);
         assert!(said.contains(expected) && !site.path("out").exists(), "{said}");
     };
-    check("paired-v3", "paired", "field `variants`: this needs `statistics: paired-v3`");
     check(
         ", until: 4h",
         "",
-        "study.yaml:13: field `cases.full.options`: a case about priorities needs `until`",
+        "study.yaml:12: field `cases.full.options`: a case about priorities needs `until`",
     );
-    check("until: 4h", "until: 4h, drain: true", "study.yaml:13: field `cases.full.options.drain`");
+    check("until: 4h", "until: 4h, drain: true", "study.yaml:12: field `cases.full.options.drain`");
     check(
         "--migrate 30s",
         "--load 2",
-        "study.yaml:8: field `variants.capacity[0]`: a policy cannot have --load",
+        "study.yaml:7: field `variants.capacity[0]`: a policy cannot have --load",
     );
     check("[best-fit --migrate", "[e-pvm --migrate", "expected one of the suite's policies");
     check(
@@ -266,10 +264,10 @@ fn mistakes_name_their_line_and_field() {
 }
 
 #[test]
-fn version_3_tells_rules_apart_and_has_a_bursty_stress_test_without_a_download() {
+fn the_suite_tells_rules_apart_and_has_a_bursty_stress_test_without_a_download() {
     let site = Site::new("");
     let cases = "--cases training,google-priorities,bursty-fixed-ratio";
-    site.run(&format!("benchmark --suite v3 --quick --seeds 1 --policies shape-fit-2,load-aware {cases} --data none --out out"));
+    site.run(&format!("benchmark --quick --seeds 1 --policies shape-fit-2,load-aware {cases} --data none --out out"));
 
     let runs = site.rows("out/priorities.csv");
     for case in ["training", "google-priorities"] {

@@ -122,19 +122,3 @@ fn a_run_that_always_fails_is_tried_a_bounded_number_of_times() {
     attempts.sort();
     assert_eq!(attempts, ["1", "2"]);
 }
-
-#[test]
-fn a_comparison_goes_through_its_rounds_and_gives_the_local_bytes() {
-    let Some(cluster) = Cluster::start(4, SETTINGS) else { return };
-    let (site, line) = (cluster.site(""), crate::presets::COMPARE);
-    site.run(&format!("{line} --out local"));
-    let said = site.run(&format!("{line} --out out --on slurm --bundle 9 --detach"));
-    assert!(said.contains("left on Slurm") && !site.path("out/manifest.json").exists(), "{said}");
-    let (_, noted) = site.ends(0, &format!("{line} --out out --on slurm --bundle 9"));
-    assert_eq!(
-        noted.matches("submitted").count(),
-        3,
-        "the first of four rounds is not new: {noted}"
-    );
-    crate::presets::assert_same_report(&site, ["local", "out"]);
-}

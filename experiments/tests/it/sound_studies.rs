@@ -1,4 +1,4 @@
-//! What keeps a study from misleading its author: cautions, version 2, `${seed}`, and the extension of a received folder.
+//! What keeps a study from misleading its author: cautions, defaults, `${seed}`, and the extension of a received folder.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -47,16 +47,19 @@ fn assert_cautions(site: &Site, words: &str) {
 }
 
 #[test]
-fn a_warning_of_the_runs_appears_once_with_its_cure_and_version_2_cures_it() {
+fn a_warning_of_the_runs_appears_once_with_its_cure_and_the_default_needs_none() {
     let study = format!(
         "{ON_ONE_MACHINE}vary: {{ policy: [best-fit, e-pvm] }}\nmetrics: [cpu_allocation, wait_s.max]\n"
     );
-    let site = site(LONG_TAIL, &study);
+    let site = site(LONG_TAIL, &study.replace("pass-every", "average-until: end, pass-every"));
     assert_cautions(&site, "after the end of the trace");
-    assert_cautions(&site, "by `version: 2`, or stop the replay there with `until: 100s`");
+    assert_cautions(
+        &site,
+        "by `average-until: arrivals`, or stop the replay there with `until: 100s`",
+    );
     assert_eq!(distinct(values(&site, "cpu_allocation")), [(100.0 + 4.0 * 1900.0) / 8000.0]);
 
-    site.write("study.yaml", &format!("version: 2\n{study}"));
+    site.write("study.yaml", &study);
     assert!(!site.run("run study.yaml --out out").contains("after the end of the trace"));
     assert_eq!(distinct(values(&site, "cpu_allocation")), [0.25]);
     assert_eq!(distinct(values(&site, "wait_s.max")), [950.0], "the waits cover the whole drain");
@@ -70,36 +73,28 @@ fn a_warning_of_some_runs_names_their_level() {
 }
 
 #[test]
-fn a_policys_own_queue_order_is_named_and_version_2_removes_it() {
+fn a_policys_own_queue_order_is_named_and_the_default_removes_it() {
     let study = format!(
         "{ON_ONE_MACHINE}vary: {{ policy: [borg-hybrid, kube-1.34] }}\nseeds: 1\nmetrics: [wait_s.mean]\n"
     );
-    let site = site(TWO_USERS, &study);
+    let site = site(TWO_USERS, &study.replace("pass-every", "queue: policy, pass-every"));
     let orders = "round-robin for borg-hybrid";
     assert_cautions(&site, orders);
     assert_cautions(&site, "borg for borg-hybrid; kubernetes for kube-1.34");
     assert_eq!(distinct(values(&site, "wait_s.mean")).len(), 2);
     assert!(site.run("why out").contains(orders));
 
-    site.write("study.yaml", &format!("version: 2\n{study}"));
+    site.write("study.yaml", &study);
     assert!(!site.run("run study.yaml --out out").contains("queue order"));
     assert_eq!(distinct(values(&site, "wait_s.mean")).len(), 1);
 
-    site.write(
-        "study.yaml",
-        &format!("version: 2\n{}", study.replace("pass-every", "queue: policy, pass-every")),
-    );
-    assert_cautions(&site, orders);
-    site.write(
-        "study.yaml",
-        &format!("version: 2\n{ON_ONE_MACHINE}vary: {{ queue: [null, round-robin] }}"),
-    );
+    site.write("study.yaml", &format!("{ON_ONE_MACHINE}vary: {{ queue: [null, round-robin] }}"));
     assert!(!site.run("run study.yaml --out out").contains("also differ"));
 }
 
 #[test]
 fn any_default_that_follows_from_a_varied_option_is_named() {
-    let study = "version: 2\nrun: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4' }\nvary: { rules: [replay, master] }\nseeds: 1";
+    let study = "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4' }\nvary: { rules: [replay, master] }\nseeds: 1";
     let site = site(TWO_USERS, study);
     assert_cautions(&site, "`after-eviction`: continue for replay; restart for master");
     assert_cautions(&site, "`grace-period`: off for replay; 10s for master");
@@ -121,10 +116,8 @@ fn an_offered_load_that_changes_the_machines_or_the_arrivals_is_named() {
 
 #[test]
 fn a_lower_bound_is_never_significantly_lower() {
-    let study = format!(
-        "version: 2\n{}vary: {{ until: [1500s, 500s] }}\nmetrics: [wait_s.max]",
-        ON_ONE_MACHINE
-    );
+    let study =
+        format!("{}vary: {{ until: [1500s, 500s] }}\nmetrics: [wait_s.max]", ON_ONE_MACHINE);
     let site = site(LONG_TAIL, &study);
     site.run("run study.yaml --out out");
     let row = site.rows("out/differences.csv").remove(0);
@@ -136,7 +129,7 @@ fn a_lower_bound_is_never_significantly_lower() {
 
 #[test]
 fn the_usual_mistakes_of_a_design_are_pointed_out() {
-    let log = "version: 2\nrun: replay\nvary: { queue: [fcfs, easy] }\n";
+    let log = "run: replay\nvary: { queue: [fcfs, easy] }\n";
     for (fields, words) in [
         (
             "options: { trace: 'swf:log.swf', warm-up: 1m }\nseeds: 1",
@@ -169,14 +162,14 @@ fn the_usual_mistakes_of_a_design_are_pointed_out() {
     }
 
     let sound = Site::new(
-        "version: 2\nrun: compact\noptions: { trace: 'part:30,seed=${seed}:google-2011-t0', trials: 1 }\nvary: { policy: [borg-hybrid, random-fit] }",
+        "run: compact\noptions: { trace: 'part:30,seed=${seed}:google-2011-t0', trials: 1 }\nvary: { policy: [borg-hybrid, random-fit] }",
     );
     assert!(sound.run("run study.yaml --out out").starts_with("summary\n"));
 }
 
 #[test]
 fn a_winner_that_starves_jobs_or_preempts_for_free_is_pointed_out() {
-    let study = "version: 2\nrun: replay\noptions: { trace: 'swf:log.swf', drain: true }\nmetrics: [bounded_slowdown.mean]\n";
+    let study = "run: replay\noptions: { trace: 'swf:log.swf', drain: true }\nmetrics: [bounded_slowdown.mean]\n";
     let site = Site::new(&format!("{study}vary: {{ queue: [easy, sjf] }}"));
     site.write("log.swf", include_str!("../../../examples/table/jobs.swf"));
     assert_cautions(&site, "sjf is ahead of easy but worse in `wait_s.max`");
@@ -200,50 +193,45 @@ fn a_winner_that_starves_jobs_or_preempts_for_free_is_pointed_out() {
 }
 
 #[test]
-fn a_winner_of_every_resample_is_significant_in_version_2_and_gets_a_note_before() {
+fn a_winner_of_40_resamples_is_significant_and_one_of_fewer_gets_a_note() {
     let study = "run: replay\noptions: { trace: 'swf:log.swf', warm-up: 0s, drain: true }\nvary: { queue: [fcfs, easy] }\nresample: true\nseeds: 40\nmetrics: [wait_s.mean]\n";
-    let site = Site::new(study);
+    let site = Site::new(&study.replace("seeds: 40", "seeds: 20"));
     site.write("log.swf", include_str!("../../../examples/table/jobs.swf"));
-    assert_cautions(&site, "easy has a lower `wait_s.mean` than the baseline in all 40 seeds");
-    let first = site.rows("out/differences.csv").remove(0);
-    assert!(number(&first, "high") > 0.0 && !first.contains_key("ratio"));
+    assert_cautions(&site, "easy has a lower `wait_s.mean` than the baseline in all 20 seeds");
+    assert!(number(&site.rows("out/differences.csv")[0], "high") > 0.0);
 
-    site.write("study.yaml", &format!("version: 2\n{study}"));
+    site.write("study.yaml", study);
     assert!(!site.run("run study.yaml --out out").contains("although the interval"));
-    let second = site.rows("out/differences.csv").remove(0);
-    assert_eq!(first["mean"], second["mean"]);
+    let row = site.rows("out/differences.csv").remove(0);
     let waits = values(&site, "wait_s.mean");
     let (fcfs, easy) = waits.split_at(40);
     let smallest_gain =
         fcfs.iter().zip(easy).map(|(fcfs, easy)| fcfs - easy).fold(f64::MAX, f64::min);
-    assert!((number(&second, "high") / smallest_gain + 1.0).abs() < 1e-3);
+    assert!((number(&row, "high") / smallest_gain + 1.0).abs() < 1e-3);
     let ratio = easy.iter().sum::<f64>() / fcfs.iter().sum::<f64>();
-    assert!((number(&second, "ratio") / ratio - 1.0).abs() < 1e-3);
+    assert!((number(&row, "ratio") / ratio - 1.0).abs() < 1e-3);
     assert_eq!(
-        ["seeds_lower", "seeds_higher", "significant"].map(|column| &*second[column]),
+        ["seeds_lower", "seeds_higher", "significant"].map(|column| &*row[column]),
         ["40", "0", "true"]
     );
     assert!(site.read("out/differences.tex").contains("Ratio"));
 }
 
 #[test]
-fn the_seed_chooses_the_workload_in_both_versions() {
+fn the_seed_chooses_the_workload() {
     let study = "run: compact\noptions: { trace: 'part:30,seed=${seed}:google-2011-t0', trials: 1 }\nseeds: [3, 8]\nmetrics: [task_count]\ntables: [{ name: tasks, caption: 'On ${trace}.' }]\n";
-    for version in ["", "version: 2\n"] {
-        let site = Site::new(&format!("{version}{study}"));
-        assert!(site.run("run study.yaml --out out").contains("Seeds vary the workload"));
-        let task_counts = values(&site, "task_count");
-        assert_ne!(task_counts[0], task_counts[1]);
-        assert!(site.read("out/index.html").contains("On part:30,seed=SEED:google-2011-t0."));
-        site.run("verify out");
+    let site = Site::new(study);
+    assert!(site.run("run study.yaml --out out").contains("Seeds vary the workload"));
+    let task_counts = values(&site, "task_count");
+    assert_ne!(task_counts[0], task_counts[1]);
+    assert!(site.read("out/index.html").contains("On part:30,seed=SEED:google-2011-t0."));
+    site.run("verify out");
 
-        site.write("study.yaml", &format!("{version}{}", study.replace("${seed}", "8")));
-        assert!(site.run("run study.yaml --out out").contains("2 runs, 1 of them done before"));
-        assert_eq!(values(&site, "task_count"), [task_counts[1]; 2]);
-    }
+    site.write("study.yaml", &study.replace("${seed}", "8"));
+    assert!(site.run("run study.yaml --out out").contains("2 runs, 1 of them done before"));
+    assert_eq!(values(&site, "task_count"), [task_counts[1]; 2]);
 
-    let site = site(
-        TWO_USERS,
+    let site = Site::new(
         "run: replay\noptions: { trace: 'jobs-${seed}.csv', cluster: '1:cpu=4' }\nseeds: 2",
     );
     site.write("jobs-1.csv", TWO_USERS);
@@ -252,8 +240,6 @@ fn the_seed_chooses_the_workload_in_both_versions() {
         complained.contains("study.yaml:2: field `options.trace`") && complained.contains("seed=2"),
         "{complained}"
     );
-    site.write("study.yaml", "version: 3\nrun: pack");
-    assert!(site.ends(2, "run study.yaml --out out").1.contains("study.yaml:1: field `version`"));
 }
 
 #[test]
@@ -267,10 +253,7 @@ fn why_explains_the_studys_metric_or_says_that_it_cannot() {
     assert!(site.run("why out").starts_with(
         "Why kube-1.34 is behind best-fit\nEmpty machines with seed 1, where higher is better"
     ));
-    assert!(
-        site.run("why out --metric empty_machines").starts_with("Why best-fit is behind"),
-        "as in release 0.5"
-    );
+    assert!(site.run("why out --metric empty_machines").starts_with("Why kube-1.34 is behind"));
 
     site.write("study.yaml", &format!("{study}metrics: [placed_by_policy]"));
     site.run("run study.yaml --out out");
@@ -282,10 +265,8 @@ fn why_explains_the_studys_metric_or_says_that_it_cannot() {
 
 /// Returns a site whose folder `artifact` has a finished study with its input, which exists nowhere else.
 fn received() -> Site {
-    let site = site(
-        TWO_USERS,
-        &format!("version: 2\n{ON_ONE_MACHINE}vary: {{ policy: [best-fit] }}\nseeds: 2\n"),
-    );
+    let site =
+        site(TWO_USERS, &format!("{ON_ONE_MACHINE}vary: {{ policy: [best-fit] }}\nseeds: 2\n"));
     site.run("run study.yaml --out artifact --with-inputs");
     fs::remove_file(site.path("jobs.csv")).unwrap();
     site.write(

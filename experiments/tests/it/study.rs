@@ -101,7 +101,7 @@ fn nothing_is_repeated_after_a_kill_or_for_more_seeds_but_all_for_another_trace(
     // A default that is spelled out names the same runs.
     site.write(
         "study.yaml",
-        &COMPACT.replace("seeds: 4", "seeds: 101").replace("trials: 1", "trials: 1, queue: policy"),
+        &COMPACT.replace("seeds: 4", "seeds: 101").replace("trials: 1", "trials: 1, queue: fifo"),
     );
     assert!(
         site.run("run study.yaml --out out --dry-run").ends_with("404 runs: 400 done, 4 to do\n")
@@ -378,89 +378,39 @@ fn runs_of_the_real_kube_scheduler_are_verified_by_their_records_without_it() {
     assert!(site.ends(1, "verify out").1.contains("recorded decisions"));
 }
 
-/// Makes a folder with two jobs of 100 s, as single tasks and as gangs, and two machine tables that name racks.
+/// Makes a folder with two jobs of 100 s, each of which is a gang of two tasks.
 fn with_jobs(fields: &str) -> Site {
     let site = Site::new(&format!("run: replay\nseeds: 1\nmetrics: [makespan_s]\n{fields}"));
-    site.write("tasks.csv", "submit,duration,cpu,ram\n0,100,2,1Gi\n0,100,2,1Gi\n");
     site.write("gangs.csv", "submit,duration,cpu,tasks,gang\n0,100,2,2,true\n0,100,2,2,true\n");
-    site.write("nodes-1.csv", "name,cpu,rack\na,2,r\nb,2,r\nc,2,r\nd,2,r\n");
-    site.write("nodes-2.csv", "name,cpu,rack\na,2,r\nb,2,r\nc,2,r\nd,2,s\n");
     site
 }
 
-/// Runs the study, and returns its makespans and its notes.
-fn makespans_and_notes(site: &Site) -> (Vec<String>, String) {
-    let (_, notes) = site.ends(0, "run study.yaml --out out --with-inputs");
-    (site.rows("out/results.csv").iter().map(|row| row["value"].clone()).collect(), notes)
+/// Runs the study, and returns its makespans.
+fn makespans(site: &Site) -> Vec<String> {
+    site.run("run study.yaml --out out");
+    site.rows("out/results.csv").iter().map(|row| row["value"].clone()).collect()
 }
 
 #[test]
-fn a_factor_that_its_option_refuses_is_only_a_variable() {
-    // The last name became an option in release 0.4.
-    for name in ["usage", "whole_gpus", "speeds"] {
-        let site = with_jobs(&format!(
-            "options:
-  trace: tasks.csv
-  cluster: '1:cpu=2,ram=4Gi'
-  accounting: right-sized
-  usage-ratio: 'cpu=${{{name}}},ram=1'
-vary: {{ {name}: [0.4, 0.9] }}
-tables: [{{ name: times, metric: makespan_s, caption: 'At ${{{name}}}.' }}]"
-        ));
-        let (makespans, notes) = makespans_and_notes(&site);
-        assert_eq!(makespans, ["100", "200"], "{name}");
-        assert!(notes.contains(&format!("takes `{name}` as only a variable")), "{notes}");
-        assert!(site.read("out/index.html").contains("At 0.4, 0.9."), "{name}");
-        site.run("verify out");
-    }
-}
-
-#[test]
-fn a_refused_study_keeps_all_its_variables_and_its_input_files() {
-    // `--racks` is refused only after the trace was read, and `--repair-time` would accept its level.
-    let site = with_jobs(
-        "options: { trace: 'jobs:nodes-${racks}.csv,gangs.csv', gang-rack: required, start-delay: '${repair-time}' }
-vary: { racks: [1, 2], repair-time: [10s] }",
-    );
-    assert_eq!(makespans_and_notes(&site).0, ["110", "220"]);
-    assert!(!site.read("out/plan.json").contains("--repair-time"));
-    for file in ["nodes-1.csv", "nodes-2.csv", "gangs.csv"] {
-        std::fs::remove_file(site.path(file)).unwrap();
-    }
-    site.run("verify out");
-}
-
-#[test]
-fn a_variable_still_sets_an_option_of_release_0_5_that_accepts_it() {
-    let site = with_jobs(
-        "options: { trace: gangs.csv, cluster: '4:cpu=2', gang-rack: required, start-delay: '${racks}s' }
-vary: { racks: [1, 3] }",
-    );
-    let (makespans, notes) = makespans_and_notes(&site);
-    assert_eq!(makespans, ["101", "206"]);
-    assert!(!notes.contains("variable"), "{notes}");
-}
-
-#[test]
-fn a_wrong_level_stays_a_mistake_if_no_release_took_the_factor_as_a_variable() {
-    for fields in [
-        "options: { trace: gangs.csv, cluster: '4:cpu=2' }\nvary: { racks: [1, many] }",
-        "options: { trace: tasks.csv, cluster: '${policy}:cpu=2,ram=4Gi' }\nvary: { policy: [1] }",
-    ] {
-        let (_, complained) = with_jobs(fields).ends(2, "run study.yaml --out out");
+fn a_variable_with_the_name_of_an_option_sets_it_only_if_the_study_says_so() {
+    let site = |racks: &str| {
+        with_jobs(&format!(
+            "options: {{ trace: gangs.csv, cluster: '4:cpu=2', gang-rack: required, start-delay: '${{racks}}s', {racks} }}
+vary: {{ racks: [1, 3] }}
+tables: [{{ name: times, metric: makespan_s, caption: 'At ${{racks}}.' }}]"
+        ))
+    };
+    for unclear in ["", "racks: 2"] {
+        let (_, complained) = site(unclear).ends(2, "run study.yaml --out out");
+        let edits = "write `racks: \"${racks}\"` to set the option too, or `racks: null`";
         assert!(
-            complained.contains("field `vary.") && !complained.contains("variable"),
+            complained.contains("field `vary.racks`") && complained.contains(edits),
             "{complained}"
         );
     }
-}
+    assert_eq!(makespans(&site("racks: '${racks}'")), ["101", "206"]);
 
-#[test]
-fn a_study_that_is_wrong_either_way_shows_both_mistakes() {
-    let site = with_jobs(
-        "options: { trace: 'jobs:nodes-${racks}.csv,gangs.csv' }\nvary: { racks: [1, 7] }",
-    );
-    let (_, complained) = site.ends(2, "run study.yaml --out out");
-    let last = complained.lines().last().unwrap();
-    assert!(last.contains("--racks") && last.contains("nodes-7.csv"), "{complained}");
+    let only_variable = site("racks: null");
+    assert_eq!(makespans(&only_variable), ["101", "103"]);
+    assert!(only_variable.read("out/index.html").contains("At 1, 3."));
 }

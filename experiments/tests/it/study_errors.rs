@@ -22,6 +22,12 @@ fn a_mistake_is_named_by_line_and_field() {
     check("", "", "1: the file is empty");
     check("", "- a", "1: expected a study");
     check("", "run: walk", "1: field `run`: unknown variant `walk`");
+    check(PACK, "version: 3", "6: field `version`: a study has no version");
+    check(
+        REPLAY,
+        "version: 1",
+        "4: field `version`: version 1 is gone: delete this field, and to keep the results, add `queue: policy` and `average-until: end`",
+    );
     check(PACK, "seed: 3", "6: field `seed`: unknown field");
     check(PACK, "seeds: 0", "6: field `seeds`: expected 1 to");
     check(PACK, "seeds: [1, 1]", "6: field `seeds`: a seed is named twice");
@@ -125,11 +131,6 @@ fn options_are_honoured_or_refused_and_no_file_is_lost() {
         );
     }
     site.run("run study.yaml --out out");
-    assert!(
-        site.ends(2, "compare --trace cell:cell.yaml --policies e-pvm --out out")
-            .1
-            .contains("but a study")
-    );
     site.write("out/study.yaml", &format!("{PACK}seeds: 6"));
     assert!(site.ends(2, "run study.yaml --out out").1.contains("was edited"));
     assert!(site.run("run out/study.yaml --out out").contains("12 runs, 10 of them"));

@@ -127,11 +127,6 @@ fn energy_is_shown_by_default_with_a_warning_if_it_covers_different_times() {
     let said = site.run("run study.yaml --out out");
     assert!(said.contains("Energy, kWh") && !said.contains("Carbon"), "{said}");
     assert!(said.contains(warning) && site.read("out/index.html").contains(warning), "{said}");
-
-    let replay =
-        format!("replay --trace jobs.csv --cluster {CLUSTER} --queue fcfs,easy --out replays");
-    assert!(site.ends(0, &replay).1.contains(warning));
-    assert!(!site.ends(0, &format!("{replay} --until 4h")).1.contains("different times"));
 }
 
 #[test]

@@ -4,10 +4,6 @@ use super::Benchmark;
 use crate::chart::table::Table;
 use crate::number::counted;
 
-pub(super) const LEGEND: &str = "\
-    Each row shows how many more machines a policy needs than the best policy: in its worst case, and on average.\n\
-    No policy can beat the bound. A policy loses a case if it is more than 1 % and more than one machine behind.\n";
-
 /// Returns the text. `scope` says what was run, and each of the `caveats` is a sentence that qualifies the ranking.
 pub(super) fn text(
     benchmark: &Benchmark,

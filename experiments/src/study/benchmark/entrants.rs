@@ -102,11 +102,10 @@ impl Entrant {
 }
 
 impl Benchmark {
-    /// Returns the score to which an entrant only adds options or the optimizer. The method of version 3 compares the
-    /// capacity of such a variant with that score, because a variant takes no part in packings.
+    /// Returns the score to which an entrant only adds options or the optimizer. The capacity of such a variant is
+    /// compared with that score, because a variant takes no part in packings.
     pub(super) fn plain_version_of(&self, entrant: &Entrant) -> Option<&Entrant> {
-        let is_variant = self.has_thresholds() && !entrant.is_score;
-        let mut scores = self.entrants.iter().filter(|other| is_variant && other.is_score);
+        let mut scores = self.entrants.iter().filter(|other| !entrant.is_score && other.is_score);
         scores.find(|score| score.name == entrant.plain_name())
     }
 }

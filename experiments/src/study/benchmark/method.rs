@@ -5,7 +5,6 @@ use std::num::NonZeroU16;
 use serde::{Deserialize, Serialize};
 
 use super::{Benchmark, Case};
-use crate::study::file::Version;
 
 /// The first seed on which a factor of overcommitment is chosen. It is above every seed that can be reported.
 pub(super) const FIRST_TUNING_SEED: u32 = 100_001;
@@ -56,7 +55,7 @@ impl Recovery {
     }
 }
 
-/// The method of a suite with `statistics: paired` or `paired-v3`.
+/// What a suite says about all its cases.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Method {
     /// What the page says about the configuration.
@@ -66,15 +65,9 @@ pub(super) struct Method {
     pub max_cpu_unserved: String,
     pub max_memory_shortage: String,
     pub tuning_seed_count: NonZeroU16,
-    /// Whether this is the method of version 3, in which a difference below a metric's threshold is a tie.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_thresholds: bool,
-    /// The version of studies whose confidence intervals and rule of significance the method uses.
-    #[serde(default, skip_serializing_if = "Version::is_first")]
-    pub rule: Version,
 }
 
-/// What such a suite says about a case.
+/// What a suite says about a case.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Role {
     pub question: Question,
@@ -108,21 +101,12 @@ impl Part<'_> {
 }
 
 impl Benchmark {
-    pub(super) fn rule(&self) -> Version {
-        self.method.as_ref().map_or(Version::First, |method| method.rule)
-    }
-
-    pub(super) fn has_thresholds(&self) -> bool {
-        self.method.as_ref().is_some_and(|method| method.has_thresholds)
-    }
-
     /// Returns the tolerances at which a case is run.
     pub(super) fn tolerances(&self, case: &Case) -> &[String] {
-        match &self.method {
-            Some(method) if case.role.question == Question::Capacity && !case.is_control => {
-                &method.tolerances
-            }
-            _ => std::slice::from_ref(&self.share),
+        if case.role.question == Question::Capacity && !case.is_control {
+            &self.method.tolerances
+        } else {
+            std::slice::from_ref(&self.share)
         }
     }
 
@@ -130,8 +114,8 @@ impl Benchmark {
     pub(super) fn parts(&self, case: &Case) -> Vec<Part<'_>> {
         let mut seeds: Vec<u32> = (1..=self.seed_count.into()).collect();
         let mut factors = vec![None];
-        if let (Some(method), Question::SafeCapacity) = (&self.method, case.role.question) {
-            seeds.extend((FIRST_TUNING_SEED..).take(method.tuning_seed_count.get().into()));
+        if case.role.question == Question::SafeCapacity {
+            seeds.extend((FIRST_TUNING_SEED..).take(self.method.tuning_seed_count.get().into()));
             factors = case.role.factors.iter().copied().map(Some).collect();
         }
 
@@ -159,7 +143,6 @@ impl Benchmark {
     /// Returns the folder of a study's files.
     pub(super) fn folder(&self, case: &Case, part: Part<'_>) -> String {
         let variant = match part.factor {
-            _ if self.method.is_none() => String::new(),
             _ if let Some(recovery) = part.recovery => format!("/{}-seed", recovery.name()),
             Some(factor) => format!("/factor-{factor}-seed"),
             None if case.role.question == Question::Safety => "/seed".to_owned(),

@@ -5,18 +5,17 @@
 //!
 //! - `suite`: the file, and the studies that it stands for.
 //! - `entrants`: the policies, alone or with options. `runs`: the runs of all studies as one list.
-//! - `scorecard`: the runs as distances from the best. `tables`: what is shown of them.
-//! - `method`: the questions of a suite with paired statistics. `paired`: the report of such a suite.
+//! - `search`: the result of a search for the fewest machines.
+//! - `method`: the questions, and the studies that answer each. `report`: the answers.
 //! - `brief`: the short result for a terminal.
 
 mod brief;
 mod entrants;
 mod method;
-mod paired;
+mod report;
 mod runs;
-mod scorecard;
+mod search;
 mod suite;
-mod tables;
 
 use std::num::NonZeroU16;
 use std::path::PathBuf;
@@ -29,6 +28,7 @@ use serde_json::json;
 use self::entrants::Entrant;
 use self::method::{Method, Role};
 use self::suite::Suite;
+pub(super) use self::suite::source_of;
 use super::file::{Map, Run, hint};
 use super::plan::Planned;
 use super::report::Files;
@@ -51,7 +51,7 @@ pub struct BenchmarkArgs {
     pub cases: Vec<String>,
     /// Number of random samples of each workload
     ///
-    /// The suite sets the default. With --quick, the default is 2 for suite v1, 3 for v2 and 5 for v3.
+    /// The suite sets the default. With --quick, the default is 5.
     #[arg(long, value_name = "N")]
     pub seeds: Option<NonZeroU16>,
     /// Skip the suite's variants of policies, such as those with migration
@@ -68,10 +68,7 @@ pub struct BenchmarkArgs {
     /// policies, the cases of the first policy do.
     #[arg(long)]
     no_why: bool,
-    /// Benchmark suite: v3 (recommended), v2, v1 or your own suite file [default: v1]
-    ///
-    /// Suite v1 measures only how many machines a policy needs. Suite v2 also measures the harm of tight packing,
-    /// such as unserved CPU demand and memory shortages. Suite v3 adds priorities and preemption.
+    /// File with your own cases [default: the built-in suite]
     #[arg(long, value_name = "FILE")]
     pub suite: Option<PathBuf>,
     /// Where the public traces are.
@@ -85,13 +82,8 @@ impl BenchmarkArgs {
     }
 }
 
-const QUICK_SEED_COUNT: u16 = 2;
-
-/// The confidence interval of two samples is too wide to show any difference.
-const PAIRED_QUICK_SEED_COUNT: u16 = 3;
-
 /// The fewest samples with which the sign test can decide, however much the differences vary.
-const DECISIVE_QUICK_SEED_COUNT: u16 = 5;
+const QUICK_SEED_COUNT: u16 = 5;
 
 pub(super) const TEMPLATE: &str = include_str!("../../../templates/benchmark.html");
 
@@ -110,12 +102,7 @@ pub(crate) struct Benchmark {
     /// Cases that lack a file, each with the reason.
     skipped: Vec<(String, String)>,
     entrants: Vec<Entrant>,
-    /// `None` for a suite without paired statistics.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    method: Option<Method>,
-    /// Whether the scorecard of such a suite has columns of harm, because a case asks for usage.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    reports_harm: bool,
+    method: Method,
     /// The entrants that are the user's own, which tables highlight.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     highlighted: Vec<String>,
@@ -151,7 +138,7 @@ impl Benchmark {
     }
 
     pub(super) fn has_built_in_suite(&self) -> bool {
-        suite::BUILT_IN.iter().any(|suite| suite.text == self.text)
+        self.text == suite::BUILT_IN
     }
 
     pub(super) const fn is_brief(&self) -> bool {
@@ -165,10 +152,7 @@ impl Benchmark {
         records: &'p Records,
     ) -> Vec<Ranking<'p>> {
         let outcomes = runs::all(self, studies, records);
-        let mut rankings = match self.method {
-            Some(_) => paired::rankings(self, &outcomes),
-            None => scorecard::rankings(&scorecard::rows(self, studies, records), &outcomes),
-        };
+        let mut rankings = report::rankings(self, &outcomes);
         rankings.iter_mut().for_each(Ranking::forgive_negligible_losses);
         rankings
     }
@@ -192,10 +176,7 @@ pub(super) fn add_files(
             Results::new(study, records).csv(),
         ));
     }
-    match &benchmark.method {
-        Some(method) => paired::add_files(files, benchmark, method, studies, records),
-        None => tables::add_files(files, benchmark, studies, records),
-    }
+    report::add_files(files, benchmark, studies, records);
 }
 
 /// Runs a benchmark as [`run`](super::run) does a study.
@@ -212,7 +193,6 @@ pub fn benchmark(
     if let Some(name) = wanted.cases.iter().find(|name| known().all(|it| it != *name)) {
         anyhow::bail!("--cases: the suite has no case `{name}`; {}", hint(name, known()));
     }
-    let method = suite.method(args.quick);
     let names = wanted.policies_of(&suite).iter();
     let policies: Vec<String> = names.map(|name| entrants::split(name).0.to_owned()).collect();
     host.load_files_among(&policies, args.with_inputs)?;
@@ -225,12 +205,7 @@ pub fn benchmark(
     };
     let questions = distinct(wanted_cases().map(|(_, written)| written.question));
     let entrants = entrants::all(&suite, wanted, args.quick, &questions, host)?;
-    let quick_count = match &method {
-        None => QUICK_SEED_COUNT,
-        Some(method) if method.has_thresholds => DECISIVE_QUICK_SEED_COUNT,
-        Some(_) => PAIRED_QUICK_SEED_COUNT,
-    };
-    let usual_count = if args.quick { quick_count } else { suite.seeds.get() };
+    let usual_count = if args.quick { QUICK_SEED_COUNT } else { suite.seeds.get() };
     let mut plan = Benchmark {
         title: suite.title.clone(),
         version: suite.version,
@@ -242,8 +217,7 @@ pub fn benchmark(
         skipped: Vec::new(),
         highlighted: entrants::own_names(&entrants, &suite, host),
         entrants,
-        method,
-        reports_harm: false,
+        method: suite.method(args.quick),
         printing: Printing {
             is_brief: wanted.brief,
             explains_losses: !wanted.no_why,
@@ -268,11 +242,7 @@ pub fn benchmark(
             name: name.clone(),
             about: written.about.clone(),
             run: written.run,
-            role: if plan.method.is_some() {
-                written.role(&options, args.quick)
-            } else {
-                Role::default()
-            },
+            role: written.role(&options, args.quick),
             is_control: written.control,
             is_sampled: options.contains_key("load")
                 || options.contains_key("redeploy")
@@ -286,7 +256,6 @@ pub fn benchmark(
         };
         let levels: Map =
             plan.entrants.iter().filter(|it| it.takes_part(&case)).map(level).collect();
-        plan.reports_harm |= suite::asks_for_usage(&options);
         for part in plan.parts(&case) {
             sources.push((plan.folder(&case, part), suite.study(&case, &options, &levels, part)?));
         }

@@ -3,7 +3,7 @@
 use warnings::Warning;
 
 use super::method::Part;
-use super::scorecard::{Found, found};
+use super::search::{Found, found};
 use super::{Benchmark, Case, Entrant};
 use crate::study::plan::Planned;
 use crate::study::results::{Records, Results};

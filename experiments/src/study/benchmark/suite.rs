@@ -12,29 +12,17 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
 use super::method::{Method, Part, Question, Recovery, Role};
-use super::paired::{SAFETY_MEASURES, priority_metrics};
-use super::scorecard::{HARM_METRICS, METRICS};
+use super::report::{SAFETY_MEASURES, priority_metrics};
+use super::search::{HARM_METRICS, METRICS};
 use super::{Case, entrants};
 use crate::public_traces::{PUBLIC_TRACES, PublicTrace};
-use crate::study::file::{Map, Mistake, Run, Source, Version, error_in, hint, mistake, parse};
+use crate::study::file::{Map, Mistake, Run, Source, error_in, hint, mistake, parse};
+use crate::study::stored;
 
-pub(super) const VERSION_1: &str = include_str!("../../../suite.yaml");
+/// The suite that comes with the program.
+pub(super) const BUILT_IN: &str = include_str!("../../../suite.yaml");
 
-/// A suite that comes with the program.
-pub(super) struct BuiltIn {
-    /// The value of `--suite`.
-    name: &'static str,
-    file: &'static str,
-    pub text: &'static str,
-}
-
-pub(super) const BUILT_IN: [BuiltIn; 3] = [
-    BuiltIn { name: "v1", file: "suite.yaml", text: VERSION_1 },
-    BuiltIn { name: "v2", file: "suite-v2.yaml", text: include_str!("../../../suite-v2.yaml") },
-    BuiltIn { name: "v3", file: "suite-v3.yaml", text: include_str!("../../../suite-v3.yaml") },
-];
-
-/// The defaults of a suite with paired statistics.
+/// The defaults of a suite.
 const HARM_MAX: &str = "0.1%";
 const TUNING_SEED_COUNT: NonZeroU16 = NonZeroU16::new(3).unwrap();
 
@@ -74,7 +62,6 @@ pub(super) struct Suite {
     pub share: String,
     pub seeds: NonZeroU16,
     pub policies: Vec<String>,
-    statistics: Option<Statistics>,
     about: Option<String>,
     /// The shares at which capacity is measured, instead of `share` alone.
     #[serde(default)]
@@ -100,13 +87,6 @@ pub(super) struct Suite {
     pub text: String,
     #[serde(skip)]
     origin: Option<(String, Lines)>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Statistics {
-    Paired,
-    PairedV3,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -186,30 +166,23 @@ fn filled(options: &Map, name: &str, text: &str) -> Map {
         .collect()
 }
 
-/// Whether a case has an option that is about usage.
-pub(super) fn asks_for_usage(options: &Map) -> bool {
-    let names =
-        ["usage", "right-size", "cpu-contention", "max-cpu-unserved", "max-memory-shortage"];
-    names
-        .iter()
-        .filter_map(|&name| options.get(name))
-        .any(|value| !matches!(value, Value::Null | Value::Bool(false)))
-}
-
-/// Returns the trace that a workload is drawn from; `None` if the workload is synthetic.
-fn source_of(trace: &str) -> Option<&str> {
-    match trace.split_once(':') {
-        Some(("part" | "scaled", rest)) => source_of(rest.split_once(':')?.1),
-        Some(("generated" | "synthetic" | "steady", _)) => None,
-        _ if trace.starts_with("google-2011") => Some("google-2011"),
-        _ => Some(trace),
+/// Returns the trace that the workload of a case is drawn from; `None` if the workload is synthetic.
+pub(in crate::study) fn source_of(options: &Map) -> Option<&str> {
+    fn of_trace(trace: &str) -> Option<&str> {
+        match trace.split_once(':') {
+            Some(("part" | "scaled", rest)) => of_trace(rest.split_once(':')?.1),
+            Some(("generated" | "synthetic" | "steady", _)) => None,
+            _ if trace.starts_with("google-2011") => Some("google-2011"),
+            _ => Some(trace),
+        }
     }
+    let trace = options.get("trace").or(options.get("manifests")).and_then(Value::as_str);
+    of_trace(trace.unwrap_or("google-2011"))
 }
 
 impl Written {
     pub(super) fn role(&self, options: &Map, is_quick: bool) -> Role {
-        let trace = options.get("trace").or(options.get("manifests")).and_then(Value::as_str);
-        let source = self.source.as_deref().or(source_of(trace.unwrap_or("google-2011")));
+        let source = self.source.as_deref().or(source_of(options));
         Role {
             question: self.question,
             source: source.filter(|&source| source != "synthetic").map(str::to_owned),
@@ -224,16 +197,11 @@ impl Written {
     }
 
     /// Checks the fields that are about the case's question. The mistake's field is relative to the case.
-    fn check_question(&self, statistics: Option<Statistics>) -> Result<(), Mistake> {
-        let is_paired = statistics.is_some();
+    fn check_question(&self) -> Result<(), Mistake> {
         if self.question == Question::Priorities {
-            check_version_3(statistics, &[("question", true)])?;
             self.check_priorities()?;
         }
-        let is_capacity = self.question == Question::Capacity;
-        let paired_fields = [("question", !is_capacity), ("source", self.source.is_some())];
-        check_paired(is_paired, &paired_fields)?;
-        if !is_capacity && (self.run != Run::Replay || self.control) {
+        if self.question != Question::Capacity && (self.run != Run::Replay || self.control) {
             return mistake("question", "this question is about a replay that is no control");
         }
         if self.setting.is_some() && self.question != Question::Safety {
@@ -315,38 +283,18 @@ impl Written {
     }
 }
 
-/// Refuses the first of these fields that is given, unless the suite has paired statistics.
-fn check_paired(is_paired: bool, fields: &[(&str, bool)]) -> Result<(), Mistake> {
-    match fields.iter().find(|(_, is_given)| *is_given && !is_paired) {
-        Some((field, _)) => mistake(*field, "this needs `statistics: paired` in the suite"),
-        None => Ok(()),
-    }
-}
-
-/// Refuses the first of these fields that is given, unless the suite has the method of version 3.
-fn check_version_3(statistics: Option<Statistics>, fields: &[(&str, bool)]) -> Result<(), Mistake> {
-    match fields.iter().find(|(_, is_given)| *is_given && statistics != Some(Statistics::PairedV3))
-    {
-        Some((field, _)) => mistake(*field, "this needs `statistics: paired-v3` in the suite"),
-        None => Ok(()),
-    }
-}
-
 impl Suite {
-    /// Reads a file, or a suite that comes with the program. A file with the name of such a suite comes first.
+    /// Reads a file, or else the built-in suite.
     pub(super) fn read(path: Option<&Path>) -> anyhow::Result<Self> {
-        let is_meant =
-            |suite: &&BuiltIn| path.is_none_or(|path| path == suite.name && !path.is_file());
-        let (file, text) = match (BUILT_IN.iter().find(is_meant), path) {
-            (None, Some(path)) => jobfile::read_text(path)
-                .map_err(|problem| anyhow::anyhow!("{problem}; --suite is v1, v2, v3 or a file"))?,
-            (suite, _) => {
-                let BuiltIn { file, text, .. } = suite.unwrap_or(&BUILT_IN[0]);
-                ((*file).to_owned(), (*text).to_owned())
+        let (file, text) = match path {
+            Some(path) if !stored::names_built_in_suite(path)? => {
+                jobfile::read_text(path).map_err(|problem| anyhow::anyhow!("--suite: {problem}"))?
             }
+            _ => ("suite.yaml".to_owned(), BUILT_IN.to_owned()),
         };
+        let expected = "a suite, which begins like `title: My cases`";
         let (mut suite, lines): (Self, _) =
-            parse(Some(&file), &text, "a suite, which begins like `title: My cases`")?;
+            parse(Some(&file), &text, expected, stored::upgrade_suite)?;
         for (_, case) in &mut suite.cases {
             let own = std::mem::replace(&mut case.options, suite.options.clone());
             case.options.extend(own);
@@ -357,15 +305,14 @@ impl Suite {
         }
     }
 
-    /// Returns the method of a suite with paired statistics. The quick version chooses factors on one seed.
-    pub(super) fn method(&self, is_quick: bool) -> Option<Method> {
-        let statistics = self.statistics?;
+    /// Returns the settings of all cases. The quick version chooses factors on one seed.
+    pub(super) fn method(&self, is_quick: bool) -> Method {
         let limit =
             |share: &Option<Share>| share.as_ref().map_or(HARM_MAX, |share| &share.0).to_owned();
         let tolerances =
             self.quick_tolerances.as_ref().filter(|_| is_quick).unwrap_or(&self.tolerances);
         let tolerances = distinct(tolerances.iter().map(|share| share.0.clone()));
-        Some(Method {
+        Method {
             about: self.about.clone().unwrap_or_default(),
             tolerances: if tolerances.is_empty() { vec![self.share.clone()] } else { tolerances },
             max_cpu_unserved: limit(&self.max_cpu_unserved),
@@ -375,9 +322,7 @@ impl Suite {
             } else {
                 self.tuning_seeds.unwrap_or(TUNING_SEED_COUNT)
             },
-            has_thresholds: statistics == Statistics::PairedV3,
-            rule: if statistics == Statistics::PairedV3 { Version::Second } else { Version::First },
-        })
+        }
     }
 
     /// Returns the names of the further entrants of a question.
@@ -410,21 +355,6 @@ impl Suite {
     }
 
     fn check_method(&self) -> Result<(), Mistake> {
-        let is_paired = self.statistics.is_some();
-        let paired_fields = [
-            ("tolerances", !self.tolerances.is_empty()),
-            ("max-cpu-unserved", self.max_cpu_unserved.is_some()),
-            ("max-memory-shortage", self.max_memory_shortage.is_some()),
-            ("about", self.about.is_some()),
-            ("tuning-seeds", self.tuning_seeds.is_some()),
-        ];
-        check_paired(is_paired, &paired_fields)?;
-        let version_3_fields = [
-            ("quick-tolerances", self.quick_tolerances.is_some()),
-            ("variants", !self.variants.is_empty()),
-            ("quick-variants", self.quick_variants.is_some()),
-        ];
-        check_version_3(self.statistics, &version_3_fields)?;
         self.check_variants()?;
         if self.tolerances.len() > VARIANTS_MAX {
             return mistake("tolerances", format!("expected at most {VARIANTS_MAX}"));
@@ -434,7 +364,7 @@ impl Suite {
             return mistake("quick-tolerances", format!("expected at most {VARIANTS_MAX}"));
         }
         self.cases.iter().try_for_each(|(name, case)| {
-            case.check_question(self.statistics).map_err(|wrong| Mistake {
+            case.check_question().map_err(|wrong| Mistake {
                 field: format!("cases.{name}.{}", wrong.field),
                 ..wrong
             })
@@ -517,11 +447,14 @@ impl Suite {
                 METRICS[..3].to_vec(),
             ),
         };
-        if case.run == Run::Replay && (self.statistics.is_some() || asks_for_usage(options)) {
+        if case.run == Run::Replay {
+            // A case runs for a set period, all of which counts.
+            all["average-until"] = "end".into();
             metrics = distinct(metrics.into_iter().chain(HARM_METRICS));
         }
         let mut options = options.clone();
-        if let Some((factor, method)) = factor.zip(self.method(false)) {
+        if let Some(factor) = factor {
+            let method = self.method(false);
             options = filled(&options, "factor", &factor.to_string());
             all["max-cpu-unserved"] = method.max_cpu_unserved.into();
             all["max-memory-shortage"] = method.max_memory_shortage.into();

@@ -106,16 +106,11 @@ impl Check<'_> {
         if extents.iter().any(|extent| extent.arrivals_s == 0.0) {
             return "nothing arrives after the warm-up, so compare waits or `makespan_s` instead of averages".to_owned();
         }
-        let option = if self.results.study.study.version.is_first() {
-            "`version: 2`"
-        } else {
-            "`average-until: arrivals`"
-        };
         let end_s = extents.iter().map(|extent| extent.arrivals_end_s).reduce(f64::max);
         let until = end_s.map_or(String::new(), |end_s| {
             let (unit_s, unit) = if end_s >= 36_000.0 { (3600.0, "h") } else { (1.0, "s") };
             format!(", or stop the replay there with `until: {}{unit}`", (end_s / unit_s).ceil())
         });
-        format!("end the averages with the arrivals by {option}{until}")
+        format!("end the averages with the arrivals by `average-until: arrivals`{until}")
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use fauxmaster::metrics::distinct;
-use fauxmaster::skewed_interval::{PERCENTILE_COUNT_MIN, Sampling};
 
 use super::{Caution, Check};
 use crate::number::count;
@@ -93,7 +92,6 @@ impl Check<'_> {
     pub(super) fn sweeps(&self) -> Option<Caution> {
         let study = self.results.study;
         let mut sweeps = Vec::new();
-        let mut is_bootstrap = false;
         for configuration in self.compared() {
             for metric in &self.numbers {
                 let tally = self.results.tally(configuration, metric);
@@ -111,20 +109,10 @@ impl Check<'_> {
                         "{name} has a {side} `{metric}` than the baseline in all {} seeds",
                         count(tally.pair_count)
                     ));
-                    is_bootstrap |= study.sampling(configuration) == Sampling::Bootstrap;
                 }
             }
         }
-        let needs_resamples = is_bootstrap && study.design.seeds.len() < PERCENTILE_COUNT_MIN;
-        let cure = match (study.study.version.is_first(), needs_resamples) {
-            (true, true) => {
-                "for an interval that respects skew, set `version: 2` and `seeds: 40` or more"
-            }
-            (true, false) => "for an interval that respects skew, set `version: 2`",
-            (false, _) => {
-                "so few resamples of one trace may agree by chance, so set `seeds: 40` or more"
-            }
-        };
+        let cure = "so few resamples of one trace may agree by chance, so set `seeds: 40` or more";
         (!sweeps.is_empty()).then(|| {
             Caution::note(format!("{}, although the interval includes 0; {cure}", listed(sweeps)))
         })

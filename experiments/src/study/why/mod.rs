@@ -63,7 +63,7 @@ pub struct WhyArgs {
     metric: Option<String>,
     /// Let the highest value of a study's metric win, not the lowest
     ///
-    /// The direction of a built-in metric is known, unless you name the metric in a study of version 1.
+    /// The direction of a built-in metric is known.
     #[arg(long)]
     higher_is_better: bool,
     /// Factor of a study whose levels are compared [default: the policy]

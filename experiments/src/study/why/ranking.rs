@@ -267,10 +267,7 @@ fn deciding_metric(results: &Results<'_>, wanted: &WhyArgs) -> anyhow::Result<De
             results.has(&metric),
             "--metric: no run has a number `{metric}`; `results.csv` names the metrics"
         );
-        // In a study of version 1, the lowest value of a named metric has always won.
-        let knows_direction = !planned.study.version.is_first();
-        let higher_is_better =
-            wanted.higher_is_better || knows_direction && is_higher_better(&metric);
+        let higher_is_better = wanted.higher_is_better || is_higher_better(&metric);
         return Ok(Deciding { metric, higher_is_better, unexplained: None });
     }
 

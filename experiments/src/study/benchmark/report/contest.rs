@@ -5,9 +5,8 @@
 use std::collections::BTreeMap;
 
 use crate::study::benchmark::method::Recovery;
-use crate::study::benchmark::scorecard::mean;
 use crate::study::benchmark::{Case, Entrant};
-use crate::study::file::{Error, Version};
+use crate::study::file::Error;
 use crate::study::results::Sample;
 use crate::study::why::is_negligible;
 
@@ -31,7 +30,7 @@ pub(super) struct Samples(pub Vec<Observation>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Win,
-    /// The difference is below the metric's threshold or, in a method without thresholds, not significant.
+    /// The difference is below the metric's threshold.
     Tie,
     /// The difference is above the threshold, but not significant.
     Undecided,
@@ -57,6 +56,11 @@ pub(super) struct Interval {
 
 /// The fewest samples in which one entrant can be behind another by the sign test.
 const SIGN_SAMPLES_MIN: usize = 5;
+
+fn mean(values: impl Iterator<Item = f64>) -> Option<f64> {
+    let (sum, count) = values.fold((0.0, 0.0), |(sum, count), value| (sum + value, count + 1.0));
+    (count > 0.0).then(|| sum / count)
+}
 
 impl Samples {
     pub(super) fn exact(values: impl Iterator<Item = f64>) -> Self {
@@ -100,12 +104,11 @@ impl Samples {
         }
     }
 
-    /// Returns the 95 % interval of the mean as a study of this version has it, unless a value is censored or there is only one.
-    pub(super) fn interval(&self, rule: Version) -> Option<Interval> {
+    /// Returns the 95 % interval of the mean as a study has it, unless a value is censored or there is only one.
+    pub(super) fn interval(&self) -> Option<Interval> {
         self.mean()?;
         let [low, high] =
-            Sample { values: self.values().collect(), version: rule, ..Sample::default() }
-                .error(Error::Ci)?;
+            Sample { values: self.values().collect(), ..Sample::default() }.error(Error::Ci)?;
         Some(Interval { low, high })
     }
 
@@ -131,21 +134,20 @@ impl Samples {
 
     /// Whether the interval of the differences is above 0.
     ///
-    /// A censored value removes that interval, and under the first rule an outlier widens it. So an entrant is also behind if
-    /// it is higher in each of at least five samples, which has a chance of at most 1 in 32, or if it alone is censored in
-    /// every sample.
-    fn is_behind(&self, other: &Self, rule: Version) -> bool {
+    /// A censored value removes that interval. So an entrant is also behind if it is higher in each of at least five samples,
+    /// which has a chance of at most 1 in 32, or if it alone is censored in every sample.
+    fn is_behind(&self, other: &Self) -> bool {
         let count = self.0.len();
         let has_enough_signs =
             count >= SIGN_SAMPLES_MIN || count > 1 && self.censored_count() == count;
-        self.minus(other, 1.0).interval(rule).is_some_and(|interval| interval.low > 0.0)
+        self.minus(other, 1.0).interval().is_some_and(|interval| interval.low > 0.0)
             || has_enough_signs && self.higher_count(other) == count
     }
 
-    pub(super) fn against(&self, other: &Self, rule: Version) -> Verdict {
-        if self.is_behind(other, rule) {
+    pub(super) fn against(&self, other: &Self) -> Verdict {
+        if self.is_behind(other) {
             Verdict::Loss
-        } else if other.is_behind(self, rule) {
+        } else if other.is_behind(self) {
             Verdict::Win
         } else {
             Verdict::Tie
@@ -220,9 +222,8 @@ impl<'b> Standing<'b> {
 /// All entrants in one measure.
 pub(super) struct Field<'b> {
     pub standings: Vec<Standing<'b>>,
-    /// The smallest difference that counts; `None` in a method without thresholds.
+    /// The smallest difference that counts; `None` in a summary of no case.
     pub threshold: Option<f64>,
-    pub rule: Version,
 }
 
 impl Field<'_> {
@@ -262,7 +263,7 @@ impl Field<'_> {
     }
 
     pub(super) fn compare(&self, own: &Standing<'_>, other: &Standing<'_>) -> Verdict {
-        let verdict = own.samples.against(&other.samples, self.rule);
+        let verdict = own.samples.against(&other.samples);
         let Some(threshold) = self.threshold else { return verdict };
         let difference =
             own.center.exact().zip(other.center.exact()).map(|(own, other)| own - other);
@@ -393,27 +394,24 @@ mod tests {
 
     #[test]
     fn a_small_steady_difference_is_a_loss_and_a_large_erratic_one_is_not() {
-        let rule = Version::Second;
         let best = samples(&[100, 200, 300, 400, 500]);
-        assert_eq!(samples(&[101, 202, 301, 401, 502]).against(&best, rule), Verdict::Loss);
-        assert_eq!(best.against(&samples(&[101, 202, 301, 401, 502]), rule), Verdict::Win);
-        assert_eq!(samples(&[100, 199, 300, 400, 900]).against(&best, rule), Verdict::Tie);
-        assert_eq!(samples(&[120, 230, 330, 440, 2000]).against(&best, rule), Verdict::Loss);
-        assert_eq!(samples(&[9]).against(&samples(&[1]), rule), Verdict::Tie);
+        assert_eq!(samples(&[101, 202, 301, 401, 502]).against(&best), Verdict::Loss);
+        assert_eq!(best.against(&samples(&[101, 202, 301, 401, 502])), Verdict::Win);
+        assert_eq!(samples(&[100, 199, 300, 400, 900]).against(&best), Verdict::Tie);
+        assert_eq!(samples(&[120, 230, 330, 440, 2000]).against(&best), Verdict::Loss);
+        assert_eq!(samples(&[9]).against(&samples(&[1])), Verdict::Tie);
     }
 
     #[test]
-    fn only_the_first_rule_calls_four_losses_and_a_tie_significant() {
+    fn four_losses_and_a_tie_are_not_significant() {
         let (own, best) = (samples(&[11, 11, 11, 11, 10]), samples(&[10; 5]));
-        assert_eq!(own.against(&best, Version::First), Verdict::Loss);
-        assert_eq!(own.against(&best, Version::Second), Verdict::Tie);
+        assert_eq!(own.against(&best), Verdict::Tie);
     }
 
     #[test]
     fn censored_values_give_a_median_and_no_mean() {
-        let rule = Version::Second;
         let once = samples(&[670, 682, -2128, 660, 690]);
-        assert!(once.mean().is_none() && once.interval(Version::Second).is_none());
+        assert!(once.mean().is_none() && once.interval().is_none());
         assert_eq!(once.center(), Observation { value: 682.0, is_censored: false });
         assert_eq!(
             samples(&[-900, 682, -950]).center(),
@@ -421,9 +419,9 @@ mod tests {
         );
         assert_eq!([1, 3].map(|number| once.quartile(number).exact()), [Some(670.0), Some(690.0)]);
         assert_eq!(samples(&[10, 20]).median().exact(), Some(15.0));
-        assert_eq!(samples(&[-60; 3]).against(&samples(&[15; 3]), rule), Verdict::Loss);
-        assert_eq!(once.against(&samples(&[600; 5]), rule), Verdict::Loss);
-        assert_eq!(once.against(&samples(&[665; 5]), rule), Verdict::Tie);
-        assert_eq!(once.against(&samples(&[3000; 5]), rule), Verdict::Tie);
+        assert_eq!(samples(&[-60; 3]).against(&samples(&[15; 3])), Verdict::Loss);
+        assert_eq!(once.against(&samples(&[600; 5])), Verdict::Loss);
+        assert_eq!(once.against(&samples(&[665; 5])), Verdict::Tie);
+        assert_eq!(once.against(&samples(&[3000; 5])), Verdict::Tie);
     }
 }

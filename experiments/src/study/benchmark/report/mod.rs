@@ -1,4 +1,4 @@
-//! The report of a suite with `statistics: paired`. It answers each question by itself, and merges none of them.
+//! The report of a benchmark. It answers each question by itself, and merges none of them.
 //!
 //! - `contest`: the statistics. `answers`: the contests of each case. `summary`: their means over traces, and the figure.
 //! - `priorities`: the fourth question. `by_trace`: the terms of each mean.
@@ -21,7 +21,7 @@ pub(super) use self::answers::SAFETY_MEASURES;
 use self::contest::{Contest, Standing, Verdict};
 pub(super) use self::priorities::kept_metrics as priority_metrics;
 use self::summary::Summary;
-use super::method::{Method, Question, Recovery};
+use super::method::{Question, Recovery};
 use super::runs::Outcome;
 use super::{Benchmark, brief, runs};
 use crate::chart::Chart;
@@ -33,17 +33,13 @@ use crate::study::report::Files;
 use crate::study::results::Records;
 use crate::study::why::Ranking;
 
-fn legend(benchmark: &Benchmark, summary: &Summary<'_>) -> String {
-    let marks = tables::about_marks(benchmark);
+fn legend(summary: &Summary<'_>) -> String {
     let about_capacity = "Capacity is how many more machines a policy needs than the best.";
-    if !benchmark.has_thresholds() {
-        return format!("{about_capacity} ★: best. {marks}\n");
-    }
     let lines = [
         (!summary.rankings.is_empty()).then(|| about_capacity.to_owned()),
         (!summary.priorities.is_empty()).then(|| priorities::report::ABOUT_DELAY.to_owned()),
         (!summary.priorities.is_empty()).then(|| priorities::report::ABOUT_OVERVIEW.to_owned()),
-        Some(format!("★: best. {marks}")),
+        Some(format!("★: best. {}", tables::ABOUT_MARKS)),
     ];
     lines.into_iter().flatten().map(|line| line + "\n").collect()
 }
@@ -169,9 +165,7 @@ fn exhibits(benchmark: &Benchmark, answers: &Answers<'_>, summary: &Summary<'_>)
             tables::of_setting(benchmark, harms, answers),
         ));
     }
-    for (number, headline) in
-        (1..).zip(by_trace::headlines(summary)).filter(|_| benchmark.has_thresholds())
-    {
+    for (number, headline) in (1..).zip(by_trace::headlines(summary)) {
         let heading = format!("By trace: {}", headline.name);
         let table = headline.table(benchmark);
         all.push(Exhibit {
@@ -228,13 +222,12 @@ pub(super) fn rankings<'b>(benchmark: &Benchmark, outcomes: &[Outcome<'b>]) -> V
 pub(super) fn add_files(
     files: &mut Files,
     benchmark: &Benchmark,
-    method: &Method,
     studies: &[Planned],
     records: &Records,
 ) {
     let outcomes = runs::all(benchmark, studies, records);
     let answers = Answers::of(benchmark, &outcomes);
-    let summary = Summary::of(benchmark, method, &answers);
+    let summary = Summary::of(benchmark, &benchmark.method, &answers);
     let exhibits = exhibits(benchmark, &answers, &summary);
     let scope = findings::scope(benchmark, &answers, |_| true);
     let headlines = by_trace::headlines(&summary);
@@ -250,18 +243,14 @@ pub(super) fn add_files(
     files.outputs.extend(csv::of_runs(&outcomes, &answers));
     files.outputs.extend([
         csv::of_cases(&answers),
-        csv::of_pairs(benchmark, &answers),
+        csv::of_pairs(&answers),
         csv::of_safety_summary(&summary),
         csv::of_summary(benchmark, &summary),
         Output::fixed("suite.yaml".to_owned(), benchmark.text.clone().into_bytes()),
+        priorities::report::of_runs(&outcomes),
+        priorities::report::of_summary(&summary.priorities),
+        by_trace::of_terms(&headlines),
     ]);
-    if benchmark.has_thresholds() {
-        files.outputs.extend([
-            priorities::report::of_runs(&outcomes),
-            priorities::report::of_summary(&summary.priorities),
-            by_trace::of_terms(&headlines),
-        ]);
-    }
     // A table or a figure in a paper has to carry its caveats.
     let priority_scope =
         findings::scope(benchmark, &answers, |question| question == Question::Priorities);
@@ -292,7 +281,7 @@ pub(super) fn add_files(
     let priorities_figure =
         files_of(priorities::report::figure(benchmark, &answers, &priority_scope), "delay");
 
-    let legend = legend(benchmark, &summary);
+    let legend = legend(&summary);
     if benchmark.printing.is_brief {
         files.text = brief::text(
             benchmark,
@@ -315,7 +304,6 @@ pub(super) fn add_files(
 
     files.views.push(json!({
         "suite": benchmark,
-        "method": method,
         "scope": scope,
         "figure": ShownFigure::of_files(&figure),
         "priorities_figure": ShownFigure::of_files(&priorities_figure),

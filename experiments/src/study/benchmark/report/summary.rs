@@ -141,7 +141,6 @@ pub(super) fn field_of<'b>(
     Field {
         standings: benchmark.entrants.iter().filter_map(standing).collect(),
         threshold: threshold.map(|threshold| threshold.value),
-        rule: benchmark.rule(),
     }
 }
 

@@ -4,6 +4,7 @@ use fauxmaster::metrics::distinct;
 use replay::metrics::Unit;
 
 use super::contest::Field;
+use super::csv::csv;
 use super::findings::listing;
 use super::priorities::report::over_random;
 use super::summary::Summary;
@@ -13,7 +14,6 @@ use crate::number::signed_percent;
 use crate::output::Output;
 use crate::study::benchmark::Benchmark;
 use crate::study::benchmark::method::Question;
-use crate::study::benchmark::tables::csv;
 use crate::study::results::fields;
 
 /// A column of the summary.

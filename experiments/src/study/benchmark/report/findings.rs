@@ -12,7 +12,7 @@ use crate::number::counted;
 use crate::study::benchmark::Benchmark;
 use crate::study::benchmark::method::Question;
 use crate::study::benchmark::runs::Outcome;
-use crate::study::benchmark::scorecard::exceeds_tie;
+use crate::study::benchmark::search::exceeds_tie;
 
 /// Says what was run for the questions that a table or a figure shows, so that it can stand alone.
 pub(super) fn scope(
@@ -80,7 +80,7 @@ pub(super) fn caveats(
     let whole_schedulers = benchmark.entrants.iter().filter(|entrant| {
         let has_capacity = searches().any(|contest| contest.field.standing_of(entrant).is_some());
         let is_in_means = has_capacity && benchmark.plain_version_of(entrant).is_none();
-        !entrant.is_score && (is_in_means || !benchmark.has_thresholds())
+        !entrant.is_score && is_in_means
     });
     let sentences = [
         listing(
@@ -107,7 +107,7 @@ pub(super) fn caveats(
             "These schedulers change more than placement, so their means cover only the replays",
             whole_schedulers.map(|entrant| entrant.name.clone()),
         ),
-        factors_at_edge(answers).filter(|_| benchmark.has_thresholds()),
+        factors_at_edge(answers),
         (!oracles.is_empty()).then(|| oracles_are(&oracles.join(", "))),
         (benchmark.seed_count < 2).then(|| {
             "One sample is too few for a confidence interval, so no policy wins or loses."
@@ -146,7 +146,6 @@ pub(super) fn details(
     });
 
     let sentences = [
-        factors_at_edge(answers).filter(|_| !benchmark.has_thresholds()),
         priorities::report::behind_random(benchmark, answers),
         listing(
             "These policies have no built-in rule to spread services, so spreading costs them nothing",

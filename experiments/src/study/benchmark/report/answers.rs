@@ -74,7 +74,7 @@ impl<'b> Answers<'b> {
                             .iter()
                             .filter(|outcome| outcome.entrant.name == entrant.name)
                             .collect();
-                        chosen.extend(choose(&own, &case.role.factors, benchmark.has_thresholds()));
+                        chosen.extend(choose(&own, &case.role.factors));
                     }
                     answers.add(benchmark, MACHINES, chosen.clone());
                     answers.chosen.extend(chosen);
@@ -168,11 +168,7 @@ pub(super) fn contest_of<'b>(
         tolerance: if measure == MACHINES { part.tolerance } else { "" },
         bounds: Samples::exact(bounds.filter(|_| case.role.question == Question::Capacity)),
         recovery: part.recovery,
-        field: Field {
-            standings,
-            threshold: benchmark.has_thresholds().then(|| threshold_of(measure)),
-            rule: benchmark.rule(),
-        },
+        field: Field { standings, threshold: Some(threshold_of(measure)) },
         is_left_out: false,
         with_long_waits: Vec::new(),
     })
@@ -194,13 +190,9 @@ pub(super) fn observe(outcome: &Outcome<'_>, measure: &str) -> Option<Observatio
 ///
 /// The best factor has the fewest unsafe results, and then the fewest machines. Among equals, the largest is the safest.
 ///
-/// Below some factor, another resource decides the number of machines, and only chance tells the factors apart. So if
-/// `prefers_inner`, a factor at an end of the range has to save more than one machine per seed.
-fn choose<'b>(
-    outcomes: &[&'b Outcome<'b>],
-    factors: &[f64],
-    prefers_inner: bool,
-) -> Vec<&'b Outcome<'b>> {
+/// Below some factor, another resource decides the number of machines, and only chance tells the factors apart. So a factor
+/// at an end of the range has to save more than one machine per seed.
+fn choose<'b>(outcomes: &[&'b Outcome<'b>], factors: &[f64]) -> Vec<&'b Outcome<'b>> {
     let with_factor = |factor: f64| {
         outcomes.iter().copied().filter(move |outcome| outcome.part.factor == Some(factor))
     };
@@ -214,8 +206,7 @@ fn choose<'b>(
     let machines = |factor| {
         let is_at_end = [factors.first(), factors.last()].contains(&Some(&factor));
         // The half breaks the tie of exactly one machine per seed.
-        let handicap =
-            if prefers_inner && is_at_end { tuning(factor).count() as f64 + 0.5 } else { 0.0 };
+        let handicap = if is_at_end { tuning(factor).count() as f64 + 0.5 } else { 0.0 };
         tuning(factor).flatten().sum::<f64>() + handicap
     };
 

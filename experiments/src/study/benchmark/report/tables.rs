@@ -9,7 +9,6 @@ use super::summary::{Harm, Ranking, Summary, trace_count};
 use crate::chart::table::Table;
 use crate::number::{decimal, percent, signed_percent};
 use crate::study::benchmark::method::Question;
-use crate::study::benchmark::tables::at_least;
 use crate::study::benchmark::{Benchmark, Case, Entrant};
 
 pub(super) const ABOUT_MEANS: &str = "Each value is the median over a case's samples, averaged over the cases. \
@@ -23,12 +22,11 @@ pub(super) fn has_dominated_mean(table: &Table) -> bool {
 }
 
 /// Explains the marks of the values that do not lose.
-pub(super) fn about_marks(benchmark: &Benchmark) -> &'static str {
-    if benchmark.has_thresholds() {
-        "(tie): too close to the best to matter. (undecided): further behind, but not significantly."
-    } else {
-        "≈: not significantly different from the best."
-    }
+pub(super) const ABOUT_MARKS: &str =
+    "(tie): too close to the best to matter. (undecided): further behind, but not significantly.";
+
+fn at_least(is_censored: bool) -> &'static str {
+    if is_censored { "≥\u{a0}" } else { "" }
 }
 
 /// Returns the format of a column with these values.
@@ -86,8 +84,7 @@ impl Cell {
         // A difference that is too small to be printed, or to matter, gets no mark.
         let looks_equal = |other: &Standing<'_>| format(other.center.value) == text;
         let best = field.best_except(None).filter(|best| {
-            let is_level =
-                |other| field.threshold.is_some() && field.compare(other, best) == Verdict::Tie;
+            let is_level = |other| field.compare(other, best) == Verdict::Tie;
             is_ranked
                 && !field.standings.iter().all(looks_equal)
                 && !field.standings.iter().all(is_level)
@@ -96,10 +93,9 @@ impl Cell {
         let is_winner = center.value <= best.center.value || looks_equal(best);
         let text = match field.compare(own, best) {
             _ if is_winner => marked,
-            Verdict::Tie if field.threshold.is_some() => format!("{marked} (tie)"),
-            Verdict::Tie if samples.0.len() > 1 => format!("≈\u{a0}{marked}"),
+            Verdict::Tie => format!("{marked} (tie)"),
             Verdict::Undecided => format!("{marked} (undecided)"),
-            Verdict::Win | Verdict::Tie | Verdict::Loss => marked,
+            Verdict::Win | Verdict::Loss => marked,
         };
         Self { text, is_winner }
     }
@@ -161,13 +157,13 @@ pub(super) fn of_summary(
         }));
         cells.extend(distances(Question::SafeCapacity));
         let is_empty = cells[1..].iter().all(|cell| cell.text == Cell::absent().text);
-        Some(cells).filter(|cells| cells.len() > 1 && !(is_empty && benchmark.has_thresholds()))
+        Some(cells).filter(|cells| cells.len() > 1 && !is_empty)
     };
     let note = format!(
         "The capacity columns show how many more machines a policy needs than the best policy \
          in each case. The percentage in a heading is the share of the demand that may wait. \
          {ABOUT_MEANS} {}",
-        about_marks(benchmark)
+        ABOUT_MARKS
     );
     table(benchmark, columns, benchmark.entrants.iter().filter_map(row), note)
 }
@@ -261,8 +257,7 @@ pub(super) fn of_machines(
     let note = format!(
         "Machines needed if {} of the demand may wait, averaged over the samples.{factors} \
          If the search gave up in a sample (censored), the median is shown instead. {}",
-        ranking.tolerance,
-        about_marks(benchmark)
+        ranking.tolerance, ABOUT_MARKS
     );
     table(benchmark, columns, rows, note)
 }
@@ -291,7 +286,7 @@ pub(super) fn of_safety(benchmark: &Benchmark, case: &Case, answers: &Answers<'_
         benchmark,
         columns.map(String::from).collect(),
         rows,
-        format!("Means over the samples of {}. {}", case.name, about_marks(benchmark)),
+        format!("Means over the samples of {}. {}", case.name, ABOUT_MARKS),
     )
 }
 
@@ -307,7 +302,7 @@ pub(super) fn of_setting(
         let cells = harms.iter().map(|harm| Cell::of_harm(harm, entrant, &cases_with_waiting));
         [Cell::plain(&entrant.name)].into_iter().chain(cells).collect()
     };
-    let note = format!("{ABOUT_MEANS} {}", about_marks(benchmark));
+    let note = format!("{ABOUT_MEANS} {}", ABOUT_MARKS);
     let rows = entrants_of(benchmark, Question::Safety).map(row);
     table(benchmark, columns.map(String::from).collect(), rows, note)
 }

@@ -3,17 +3,58 @@
 use super::answers::{Answers, MACHINES, SAFETY_MEASURES, observe};
 use super::contest::{Contest, Samples, Standing};
 use super::summary::{Summary, trace_count};
+use crate::number::significant;
 use crate::output::Output;
-use crate::study::benchmark::Benchmark;
 use crate::study::benchmark::method::{Question, Recovery};
 use crate::study::benchmark::runs::Outcome;
-use crate::study::benchmark::tables::{
-    HARM_COLUMNS, SEARCH_COLUMNS, csv, flag, kind, search_values,
-};
-use crate::study::file::Version;
+use crate::study::benchmark::search::Found;
+use crate::study::benchmark::{Benchmark, Entrant};
 use crate::study::results::fields;
 
 const RUN_COLUMNS: &str = "case,policy,seed,kind,tolerance";
+
+const SEARCH_COLUMNS: &str = "machines,bound,censored,demand_waiting,large_task_wait_s,preemptions,moves,spread,cpu_unserved,memory_shortage_share";
+
+/// Makes a CSV file. Each row has texts, and then numbers.
+pub(super) fn csv(
+    name: &str,
+    head: &str,
+    rows: impl Iterator<Item = (String, Vec<Option<f64>>)>,
+) -> Output {
+    let line = |(texts, numbers): (String, Vec<Option<f64>>)| {
+        let numbers: Vec<String> =
+            numbers.into_iter().map(|number| number.map(significant).unwrap_or_default()).collect();
+        format!("{texts}{}\n", numbers.join(","))
+    };
+    Output::fixed(
+        name.to_owned(),
+        format!("{head}\n{}", rows.map(line).collect::<String>()).into_bytes(),
+    )
+}
+
+const fn kind(entrant: &Entrant) -> &'static str {
+    if entrant.is_score { "score" } else { "scheduler" }
+}
+
+fn flag(is_so: bool) -> Option<f64> {
+    Some(u8::from(is_so).into())
+}
+
+/// Returns the values of [`SEARCH_COLUMNS`].
+fn search_values(found: &Found) -> [Option<f64>; 10] {
+    [
+        Some(found.machines),
+        Some(found.bound),
+        flag(found.is_censored),
+        found.waiting,
+        found.large_wait_s,
+        found.preemptions,
+        found.moves,
+        found.spread,
+        found.cpu_unserved,
+        found.memory_shortage_share,
+    ]
+}
 
 fn run_fields(Outcome { case, entrant, part, .. }: &Outcome<'_>) -> String {
     fields([&*case.name, &entrant.name, &part.seed.to_string(), kind(entrant), part.tolerance])
@@ -27,9 +68,9 @@ pub(super) fn of_runs(outcomes: &[Outcome<'_>], answers: &Answers<'_>) -> [Outpu
         })
     };
     let search = |outcome: &Outcome<'_>, first: &[Option<f64>]| {
-        Some((run_fields(outcome), [first, &search_values(&outcome.found?, true)].concat()))
+        Some((run_fields(outcome), [first, &search_values(&outcome.found?)].concat()))
     };
-    let head = |first: &str| format!("{RUN_COLUMNS},{first}{SEARCH_COLUMNS}{HARM_COLUMNS}");
+    let head = |first: &str| format!("{RUN_COLUMNS},{first}{SEARCH_COLUMNS}");
 
     let capacity = of_question(Question::Capacity).filter_map(|outcome| search(outcome, &[]));
     let factors = of_question(Question::SafeCapacity).filter_map(|outcome| {
@@ -69,8 +110,8 @@ pub(super) fn of_timings(outcomes: &[Outcome<'_>]) -> Output {
 }
 
 /// Returns the columns of a mean and of the two ends of its interval.
-fn estimate(samples: Option<&Samples>, rule: Version) -> Vec<Option<f64>> {
-    let interval = samples.and_then(|samples| samples.interval(rule));
+fn estimate(samples: Option<&Samples>) -> Vec<Option<f64>> {
+    let interval = samples.and_then(Samples::interval);
     vec![
         samples.and_then(Samples::mean),
         interval.map(|interval| interval.low),
@@ -100,7 +141,7 @@ pub(super) fn of_cases(answers: &Answers<'_>) -> Output {
                 rival.map(|rival| samples.minus(&rival.samples, rival.samples.center().value));
             let mut numbers =
                 vec![flag(case.is_control), samples.mean(), contest.bounds.mean(), over_best];
-            numbers.extend(estimate(over_rival.as_ref(), field.rule));
+            numbers.extend(estimate(over_rival.as_ref()));
             numbers.push(flag(samples.censored_count() > 0));
             rows.push((fields(texts), numbers));
         }
@@ -113,7 +154,7 @@ pub(super) fn of_cases(answers: &Answers<'_>) -> Output {
 }
 
 /// Makes `pairs.csv`, which compares each entrant with each other one in every measure.
-pub(super) fn of_pairs(benchmark: &Benchmark, answers: &Answers<'_>) -> Output {
+pub(super) fn of_pairs(answers: &Answers<'_>) -> Output {
     let mut rows = Vec::new();
     for Contest { case, measure, tolerance, recovery, field, .. } in &answers.contests {
         let is_ranked = SAFETY_MEASURES.iter().all(|known| known.key != *measure || known.is_harm);
@@ -136,21 +177,16 @@ pub(super) fn of_pairs(benchmark: &Benchmark, answers: &Answers<'_>) -> Output {
                     &rival.entrant.name,
                     verdict,
                 ];
-                let mut numbers =
-                    estimate(Some(&own.samples.minus(&rival.samples, 1.0)), field.rule);
+                let mut numbers = estimate(Some(&own.samples.minus(&rival.samples, 1.0)));
                 let counts = [own.samples.0.len(), own.samples.higher_count(&rival.samples)];
                 numbers.extend(counts.map(|count| Some(count as f64)));
-                let recovery =
-                    benchmark.has_thresholds().then(|| recovery.map_or("", Recovery::name));
-                rows.push((fields(texts.into_iter().chain(recovery)), numbers));
+                let recovery = recovery.map_or("", Recovery::name);
+                rows.push((fields(texts.into_iter().chain([recovery])), numbers));
             }
         }
     }
-    let recovery = if benchmark.has_thresholds() { "recovery," } else { "" };
-    let head = format!(
-        "case,tolerance,measure,policy,rival,verdict,{recovery}difference,low,high,samples,samples_higher"
-    );
-    csv("pairs.csv", &head, rows.into_iter())
+    let head = "case,tolerance,measure,policy,rival,verdict,recovery,difference,low,high,samples,samples_higher";
+    csv("pairs.csv", head, rows.into_iter())
 }
 
 pub(super) fn of_summary(benchmark: &Benchmark, summary: &Summary<'_>) -> Output {

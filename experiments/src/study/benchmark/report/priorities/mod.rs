@@ -197,7 +197,7 @@ fn above_allowance(field: &Field<'_>, allowance_min: f64) -> Vec<String> {
     let neglects = |standing: &&Standing<'_>| {
         let excess = standing.center.value - borg.center.value;
         excess > 2.0 * allowance
-            || excess > allowance && standing.samples.against(&limits, field.rule) == Verdict::Loss
+            || excess > allowance && standing.samples.against(&limits) == Verdict::Loss
     };
     field.standings.iter().filter(neglects).map(|standing| standing.entrant.name.clone()).collect()
 }

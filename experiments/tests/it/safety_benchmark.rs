@@ -1,11 +1,10 @@
-//! Suites with paired statistics, such as version 2 of the benchmark.
+//! The benchmark's questions about safety and safe capacity, and its paired statistics.
 
 use crate::benchmark::numbers;
 use crate::site::Site;
 
 const SUITE: &str = "title: <b>Mine</b>
 version: 3
-statistics: paired
 share: 1%
 tolerances: [1%, 10%]
 seeds: 3
@@ -166,48 +165,24 @@ fn leaving_tasks_waiting_wins_no_measure_of_safety() {
 }
 
 #[test]
-fn a_suite_without_paired_statistics_warns_of_a_small_cell_and_can_report_harm() {
-    let suite = "{ title: t, version: 1, share: 1%, seeds: 2, policies: [best-fit], cases: {
-        tiny: { options: { trace: 'jobs:jobs.csv', usage: usage.csv, cluster: '4:cpu=4,ram=8Gi' } } } }";
-    let site = site_with(suite, 1);
-    site.write(
-        "jobs.csv",
-        "id,submit,duration,tasks,cpu,ram\nweb,0,3000,2,2,1Gi\nbig,10,2990,1,4,1Gi\n",
-    );
-
-    let said = site.run(RUN);
-    assert!(
-        said.contains("too small to distinguish a tie from a loss for kube-1.34 in tiny"),
-        "{said}"
-    );
-    let runs = site.rows("out/scorecard.csv");
-    assert_eq!(numbers(&runs, &[], "machines").iter().sum::<f64>(), 2.0 * (2.0 + 3.0));
-    assert_eq!(numbers(&runs, &[], "cpu_unserved"), [0.0; 4]);
-}
-
-#[test]
 fn mistakes_name_their_line_and_field() {
     let check = |from: &str, to: &str, expected: &str| {
         let site = site_with(&SUITE.replace(from, to), 1);
         let (_, said) = site.ends(2, RUN);
         assert!(said.contains(expected) && !site.path("out").exists(), "{said}");
     };
-    check(
-        "statistics: paired",
-        "",
-        "study.yaml:5: field `tolerances`: this needs `statistics: paired`",
-    );
-    check("tuning-seeds: 1", "options: { rackz: 2 }", "study.yaml:7: field `options.rackz`");
-    check("10%]", "ten]", "study.yaml:5: field `tolerances");
-    check("question: safety", "question: safe", "study.yaml:14: field `cases.busy.question`");
-    check("[0.25, 0.5, 1]", "[1, 0.5]", "study.yaml:18: field `cases.safe.factors`");
+    check("tuning-seeds: 1", "statistics: plain", "study.yaml:6: field `statistics`");
+    check("tuning-seeds: 1", "options: { rackz: 2 }", "study.yaml:6: field `options.rackz`");
+    check("10%]", "ten]", "study.yaml:4: field `tolerances");
+    check("question: safety", "question: safe", "study.yaml:13: field `cases.busy.question`");
+    check("[0.25, 0.5, 1]", "[1, 0.5]", "study.yaml:17: field `cases.safe.factors`");
     check("${factor}", "0.5", "an option has to use `${factor}`");
 }
 
 #[test]
-fn version_2_answers_every_question_without_a_download() {
+fn the_suite_measures_packing_and_harm_without_a_download() {
     let site = Site::new("");
-    let said = site.run("benchmark --suite v2 --quick --seeds 1 --policies shape-fit,kube-1.34 --data none --out out");
+    let said = site.run("benchmark --quick --seeds 1 --cases unit,gpu,daily-fixed-ratio,daily-safe --policies shape-fit,kube-1.34 --data none --out out");
     assert!(
         said.contains("tie, as expected, in the control cases: unit") && !said.contains("SKIPPED"),
         "{said}"
@@ -221,18 +196,14 @@ fn version_2_answers_every_question_without_a_download() {
         "packing has a gain and a cost"
     );
     assert_eq!(of("out/safe-capacity.csv", "daily-safe", "censored"), [0.0; 2]);
-
-    let said =
-        site.run("benchmark --quick --seeds 1 --scores-only --cases gpu --data none --out old");
-    assert!(said.contains("Version 1") && said.contains("`--suite v3`"), "{said}");
 }
 
 #[test]
-fn version_2_ranks_generated_and_real_usage_alike_and_repeats_its_published_rows() {
+fn the_suite_ranks_generated_and_real_usage_alike_and_repeats_its_published_rows() {
     let Some(extract) = test_support::outside_trace("bitbrains-rnd") else { return };
     let site = Site { environment: vec![("CELL_TRACES_DIR", extract.join(".."))], ..Site::new("") };
     let cases = ["daily-fixed-ratio", "google-fixed-ratio", "bitbrains-fixed-ratio"];
-    site.run(&format!("benchmark --suite v2 --cases {} --out out", cases.join(",")));
+    site.run(&format!("benchmark --cases {} --out out", cases.join(",")));
 
     // The two real traces agree on these groups, but not on the order within them.
     let safety = site.rows("out/safety.csv");

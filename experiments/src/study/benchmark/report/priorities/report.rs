@@ -13,12 +13,12 @@ use crate::number::percent;
 use crate::output::Output;
 use crate::study::benchmark::entrants::{BORG_CONTROLS, NEVER_CONTROL, RANDOM_CONTROL};
 use crate::study::benchmark::method::{Question, Recovery};
-use crate::study::benchmark::paired::answers::{Answers, Measure};
-use crate::study::benchmark::paired::contest::{Contest, Field, Standing, Verdict};
-use crate::study::benchmark::paired::findings::listing;
-use crate::study::benchmark::paired::tables::{ABOUT_MEANS, Cell, about_marks, table};
+use crate::study::benchmark::report::answers::{Answers, Measure};
+use crate::study::benchmark::report::contest::{Contest, Field, Standing, Verdict};
+use crate::study::benchmark::report::csv::csv;
+use crate::study::benchmark::report::findings::listing;
+use crate::study::benchmark::report::tables::{ABOUT_MARKS, ABOUT_MEANS, Cell, table};
 use crate::study::benchmark::runs::Outcome;
-use crate::study::benchmark::tables::csv;
 use crate::study::benchmark::{Benchmark, Entrant};
 use crate::study::results::fields;
 use crate::svg::Colour;
@@ -64,7 +64,7 @@ pub(in super::super) fn of_overviews(benchmark: &Benchmark, overviews: &[Overvie
     };
     let note = format!(
         "{ABOUT_DELAY} {ABOUT_OVERVIEW} {ABOUT_MEANS} The means of delay are geometric. {}",
-        about_marks(benchmark)
+        ABOUT_MARKS
     );
     table(benchmark, columns, benchmark.entrants.iter().filter_map(row), note)
 }
@@ -88,11 +88,7 @@ pub(in super::super) fn of_case(benchmark: &Benchmark, contests: &[&Contest<'_>]
     };
     let case = contests[0].case;
     let rows = benchmark.entrants.iter().filter(|entrant| entrant.takes_part(case)).map(row);
-    let note = format!(
-        "Means over the samples of {}. {ABOUT_DELAY} {}",
-        case.name,
-        about_marks(benchmark)
-    );
+    let note = format!("Means over the samples of {}. {ABOUT_DELAY} {}", case.name, ABOUT_MARKS);
     table(benchmark, columns.map(String::from).collect(), rows, note)
 }
 
@@ -245,7 +241,7 @@ fn panel(contests: &[&Contest<'_>], label: &str, factor: f64, group: usize) -> P
             .map(|(row, standing)| Datum {
                 x_error: standing
                     .samples
-                    .interval(field.rule)
+                    .interval()
                     .map(|ends| [ends.low.max(0.0) * factor, ends.high * factor]),
                 // The hatching tells the kinds of recovery apart.
                 look: Choice { pattern: None, ..Choice::of_policy(&standing.entrant.name) },

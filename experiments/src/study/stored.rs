@@ -1,0 +1,164 @@
+//! What release 0.6 and earlier have stored: plans, study files and suite files. No other module knows their versions.
+//!
+//! Those releases had studies of the versions 1 and 2, and three methods of benchmarks. Version 2 and the method
+//! `paired-v3` are today's. A stored run keeps its options and its values, and all that is derived from it is made anew.
+
+use std::path::Path;
+
+use anyhow::bail;
+use serde_json::{Value, json};
+
+use super::benchmark::source_of;
+use super::design::setting_name;
+use super::file::{Map, Mistake, Run, Source, mistake};
+use super::lab::{PER_PROCESSOR, Request, option_of};
+use super::options::{Known, written};
+use super::plan::Planned;
+use super::variables;
+
+/// The schema version of their plans.
+pub(super) const PLAN_VERSION: u32 = 1;
+
+/// The options that took a job log off its pool even at their defaults, unless a request has `pools_by_value`.
+const OF_PROCESSORS: [&str; 4] = ["policy", "accounting", "decision-time", "cells"];
+
+/// Returns the settings that a study of version 1 had in the place of today's defaults.
+fn settings_of_version_1(run: Run) -> Map {
+    let of_replay = (run == Run::Replay).then_some(("average-until", "end"));
+    let settings = [("queue", "policy")].into_iter().chain(of_replay);
+    settings.map(|(name, value)| (name.to_owned(), value.into())).collect()
+}
+
+/// Writes options as a study file has them.
+fn spelled(options: &Map) -> String {
+    let one = |(name, value): (&String, &Value)| match written(value) {
+        Some(text) if !text.contains('{') => format!("`{name}: {text}`"),
+        _ => format!("`{name}: {value}`"),
+    };
+    options.iter().map(one).collect::<Vec<_>>().join(" and ")
+}
+
+/// Refuses a study file that asks for a version other than today's.
+pub(super) fn check_version(source: &Source) -> Result<(), Mistake> {
+    let problem = match source.version.as_ref().map(Value::as_u64) {
+        None | Some(Some(2)) => return Ok(()),
+        Some(Some(1)) => format!(
+            "version 1 is gone: delete this field, and to keep the results, add {} to `options` unless the study sets \
+             them",
+            spelled(&settings_of_version_1(source.study.run))
+        ),
+        Some(_) => "a study has no version: delete this field".to_owned(),
+    };
+    mistake("version", problem)
+}
+
+/// Returns the `study.yaml` of an output folder with the settings that its `stored` runs had, but that its text lacks.
+pub(super) fn with_settings_of(stored: &Planned, source: &Source, note: &dyn Fn(&str)) -> Source {
+    let mut source = source.clone();
+    if !stored.defaults.is_empty() && source.version.as_ref().is_none_or(|version| *version == 1) {
+        source.version = None;
+        source.defaults = stored.defaults.clone();
+    }
+    let mut kept = source.defaults.clone();
+    kept.retain(|name, _| !source.study.options.contains_key(name));
+
+    // A variable used to set the option of its name, if that option was old enough.
+    let known = Known::of(source.study.run);
+    let mut of_variables = Map::new();
+    for name in variables::ambiguous(&source.study, &known) {
+        let has_option = |request: &Request| {
+            let option = setting_name(name, &known);
+            !request.parameters.is_empty() && !known.has(name)
+                || request.arguments.iter().any(|argument| Some(option_of(argument)) == option)
+        };
+        if variables::is_variable(&stored.study, name) {
+            let is_set = stored.requests.iter().any(has_option);
+            of_variables.insert(name.clone(), is_set.then(|| format!("${{{name}}}")).into());
+        }
+    }
+    source.study.options.extend(of_variables.clone());
+    kept.extend(of_variables);
+
+    if !kept.is_empty() {
+        note(&format!("note: the study keeps {}, as the runs of its folder had", spelled(&kept)));
+    }
+    source
+}
+
+/// Turns the JSON of a stored plan into that of today. What is damaged stays so.
+pub(super) fn upgrade_plan(plan: &mut Value) {
+    for planned in items(plan, "studies").filter_map(Value::as_object_mut) {
+        let Some(Value::Object(study)) = planned.get_mut("study") else { continue };
+        let run = study.get("run").and_then(|run| serde_json::from_value(run.clone()).ok());
+        if let (None, Some(run)) = (study.shift_remove("version"), run) {
+            planned.insert("defaults".to_owned(), settings_of_version_1(run).into());
+        }
+        let requests = planned.get_mut("requests").and_then(Value::as_array_mut);
+        requests.into_iter().flatten().for_each(state_machine_model);
+    }
+    if plan["benchmark"].is_object() && plan["benchmark"]["method"].is_null() {
+        add_method(plan);
+    }
+}
+
+fn items<'v>(object: &'v mut Value, key: &str) -> impl Iterator<Item = &'v mut Value> + use<'v> {
+    object.get_mut(key).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+fn state_machine_model(request: &mut Value) {
+    let pools_by_name = request["run"] == "replay" && request["pools_by_value"] != true;
+    let needs_processors = |argument: &Value| {
+        argument.as_str().is_some_and(|text| OF_PROCESSORS.contains(&option_of(text)))
+    };
+    if let Some(Value::Array(arguments)) = request.get_mut("arguments")
+        && pools_by_name
+        && arguments.iter().any(needs_processors)
+    {
+        arguments.push(PER_PROCESSOR.into());
+    }
+}
+
+/// Completes a benchmark of the first method, which measured only capacity, at one tolerance and with one study per seed.
+fn add_method(plan: &mut Value) {
+    let seed_count =
+        plan["benchmark"]["seed_count"].as_u64().and_then(|count| count.try_into().ok());
+    let studies = plan["studies"].as_array().into_iter().flatten();
+    let sources: Vec<Value> = studies
+        .step_by(seed_count.unwrap_or(1).max(1))
+        .map(|planned| planned["study"]["options"].as_object().and_then(source_of).into())
+        .collect();
+
+    let benchmark = &mut plan["benchmark"];
+    for (case, source) in items(benchmark, "cases").filter_map(Value::as_object_mut).zip(sources) {
+        let role =
+            json!({ "question": "capacity", "source": source, "setting": "", "factors": [] });
+        case.insert("role".to_owned(), role);
+    }
+    benchmark["method"] = json!({
+        "about": "",
+        "tolerances": [benchmark["share"]],
+        "max_cpu_unserved": "",
+        "max_memory_shortage": "",
+        "tuning_seed_count": 1,
+    });
+}
+
+/// Reads a suite file for today's method, whichever one its field `statistics` has chosen.
+pub(super) fn upgrade_suite(suite: &mut Map) -> Result<(), Mistake> {
+    match suite.shift_remove("statistics") {
+        Some(method) if method != "paired" && method != "paired-v3" => {
+            mistake("statistics", "a benchmark has one method: delete this field")
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Whether the value of `--suite` is the name that the built-in suite had. A file with such a name comes first.
+pub(super) fn names_built_in_suite(path: &Path) -> anyhow::Result<bool> {
+    match path.to_str().filter(|_| !path.is_file()) {
+        Some(name @ ("v1" | "v2")) => bail!(
+            "suite {name} is gone: leave out --suite, or give the `suite.yaml` that an output folder of suite {name} holds"
+        ),
+        name => Ok(name == Some("v3")),
+    }
+}
