@@ -213,8 +213,8 @@ impl AblationReport {
             "{policy}: {tasks} tasks on {machines} machines, {runs} runs, sampling until {sample} \
              machines are feasible\n{table}",
             policy = self.policy,
-            tasks = fauxmaster::table::grouped(self.task_count),
-            machines = fauxmaster::table::grouped(self.machine_count),
+            tasks = terminal::grouped(self.task_count),
+            machines = terminal::grouped(self.machine_count),
             runs = self.runs,
             sample = self.sample,
         )

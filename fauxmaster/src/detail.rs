@@ -1,7 +1,7 @@
 //! How much a replay prints: a summary, or with `--full` everything.
 
 use terminal::counted;
-use traces::ExtendedDoctor;
+use traces::Doctor;
 use traces::{Finding, FindingKind};
 use warnings::Note;
 
@@ -47,7 +47,7 @@ impl Detail {
             return doctor.lines(|_| true);
         }
         let mut findings = Vec::from_iter(&doctor.findings);
-        findings.sort_by_key(|finding| rank(finding, doctor.note(finding)));
+        findings.sort_by_key(|finding| rank(finding, finding.note()));
         shortened(
             findings.into_iter().map(|finding| doctor.line(finding)).collect(),
             BRIEF_NOTES_MAX,

@@ -77,8 +77,8 @@ pub fn spelled_lines(doctor: &ExtendedDoctor, spelling: Spelling) -> Vec<String>
             .all(|pair| pair.split_once('=').is_some_and(|(field, column)| field == column))
     };
     let line = |finding: &Finding| {
-        let (line, file) = (doctor.spelled_line(finding, spelling), &finding.example.file);
-        match doctor.note(finding) {
+        let (line, file) = (doctor.line(finding, spelling), &finding.example.file);
+        match finding.note() {
             _ if !is_data_frame(file) => Some(line),
             Some(Note::Format { .. }) => None,
             Some(Note::Columns { mapping }) if keeps_names(mapping) => None,
@@ -142,7 +142,7 @@ impl<'a> NoteCode<'a> {
             count: finding.count,
             file: &finding.example.file,
             line: finding.example.line,
-            values: doctor.note(finding).map(Note::values).unwrap_or_default(),
+            values: finding.note().map(Note::values).unwrap_or_default(),
         };
         doctor.findings.iter().map(of).collect()
     }

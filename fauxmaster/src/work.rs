@@ -96,7 +96,7 @@ pub fn load_extended(trace: &str, options: ReadOptions) -> anyhow::Result<Extend
     let until_us = Reading::time_us(at, work.recording.begin_us).unwrap_or(u64::MAX);
     let mut history = Work { until_us, ..work }.into_history();
     trace.clone_into(&mut history.source);
-    Ok(traces::load::extended_moment(history, at)?)
+    Ok(traces::moment(history, at)?)
 }
 
 impl Work {

@@ -76,7 +76,7 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<()> {
     let plan = |batch: Batch, _: &Mirror, _| {
         let gangs = batch.gangs();
         batch.plan(|start, tasks, options| {
-            online::plan_with_gangs(
+            online::plan(
                 start,
                 tasks,
                 &gangs,

@@ -264,7 +264,7 @@ pub(super) fn code_point(character: char) -> String {
 pub(crate) fn text(name: &str) -> String {
     let mut text = name.to_owned();
     if name.parse::<f64>().is_err() {
-        fauxmaster::records::defuse(&mut text);
+        terminal::table::defuse(&mut text);
     }
     text
 }

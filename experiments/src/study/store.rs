@@ -52,7 +52,7 @@ pub(super) struct Header {
 impl Header {
     /// Returns the warnings of the run, whichever version has stored them.
     pub(super) fn warnings(&self) -> Vec<Warning> {
-        warnings::released::restore(&self.sentences, &self.warning_codes)
+        warnings::stored::restore(&self.sentences, &self.warning_codes)
     }
 }
 

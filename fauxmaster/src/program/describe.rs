@@ -12,7 +12,7 @@ use replay::describe::{
 use scheduler::Policy;
 use serde::Serialize;
 use terminal::{grouped, table};
-use traces::ExtendedDoctor;
+use traces::Doctor;
 use traces::ReadOptions;
 use traces::history::HistoryOptions;
 use traces::name::TraceName;
@@ -128,10 +128,10 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             let description = describe(work.stretches(false, None).as_mut(), any)?;
             gpus = count_gpus(&work.recording.cell);
             recording.clone_from(&work.recording.source);
-            (description, work.recording.extended_doctor())
+            (description, work.recording.doctor.clone())
         }
     };
-    let doctor = if traces::is_bundled(&recording) { ExtendedDoctor::default() } else { doctor };
+    let doctor = if traces::is_bundled(&recording) { Doctor::default() } else { doctor };
     let notes = doctor.lines(|_| true);
     for note in notes.iter().filter(|_| !args.quiet) {
         complain(NAME, &anyhow::Error::msg(note.clone()));

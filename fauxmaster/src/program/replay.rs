@@ -420,7 +420,7 @@ fn hourly_samples(run: &Run) -> anyhow::Result<Vec<Sample>> {
     let until_us = run.until_us();
     let mut recorded = Recorded::default();
     let apply = &mut |event: &_| recorded.apply(event);
-    if traces::streamed::follow_until(&run.trace, options, until_us, apply)?.is_cut {
+    if traces::follow(&run.trace, options, until_us, apply)?.is_cut {
         recorded.wait_until(until_us);
     }
     Ok(recorded.finish())

@@ -244,7 +244,7 @@ impl Run {
         );
         let is_cut = !work.is_generated() && history.end_us >= self.until_us();
         ensure!(
-            !(is_cut && self.drain && traces::is_google_2011(&history.source)),
+            !(is_cut && self.drain && traces::traits(&history.source).is_google_2011),
             "--drain needs the rows after --until, which say when tasks end"
         );
         ensure!(

@@ -58,7 +58,7 @@ pub(super) fn names_google(name: &TraceName) -> bool {
     } else {
         None
     };
-    from.map_or_else(|| name.traits().is_google_2011, |from| traces::is_google_2011(&from))
+    from.map_or_else(|| name.traits().is_google_2011, |from| traces::traits(&from).is_google_2011)
 }
 
 /// Whether a policy takes a job log off its pool.
@@ -232,7 +232,7 @@ impl RunConfig {
 }
 
 impl Run {
-    /// Whether a job log is read as [one pool](traces::pooled_history).
+    /// Whether a job log is read as [one pool](traces::reading::MachineForm::Pooled).
     #[must_use]
     pub fn pools(&self) -> bool {
         self.is_swf() && !self.per_processor

@@ -27,7 +27,7 @@ impl Run {
         let (mut rows, mut notes) = (BTreeMap::new(), Vec::new());
         for path in &self.speeds {
             notes.push(
-                traces::speeds::read_with(path, &mut rows, &self.table_options())
+                traces::speeds::read(path, &mut rows, &self.table_options())
                     .context("--speeds")?,
             );
         }

@@ -69,7 +69,7 @@ pub(crate) fn run_cheapest(
     let shape = &args.workload.shape;
     let reading = TraceName::new(&shape.trace.trace)
         .table_options(traces::ReadOptions { lenient: shape.trace.lenient });
-    let catalogue = Catalogue::read_with(catalogue, &reading)?;
+    let catalogue = Catalogue::read(catalogue, &reading)?;
     ensure!(
         [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&shape.pending_allowance),
         "--pending-allowance does not go with --catalogue, which places every task"

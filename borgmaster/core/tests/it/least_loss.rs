@@ -221,7 +221,7 @@ fn optimized(local: &Local) -> Vec<Proposal> {
     let Some(batch) = mirror.batch(local.now()) else { return Vec::new() };
     let gangs = batch.gangs();
     let plan = batch.plan(|start, tasks, options| {
-        online::plan_with_gangs(start, tasks, &gangs, options, Budget::Steps(100), None)
+        online::plan(start, tasks, &gangs, options, Budget::Steps(100), None)
     });
     mirror.propose(local.now(), plan, 2000)
 }

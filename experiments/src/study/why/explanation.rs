@@ -203,7 +203,7 @@ impl Writer<'_> {
     fn setting(&self) -> Vec<String> {
         let Self { duel, rerun, loser, winner, .. } = self;
         let Quantity { title, unit, .. } = self.quantity(duel.metric);
-        let format = Units::PerColumn.column([duel.loser.value, duel.winner.value]);
+        let format = ColumnFormat::of_durations([duel.loser.value, duel.winner.value]);
         let value = |side: Side<'_>| {
             let record = side.sample.record;
             let is_bound = record
