@@ -1,9 +1,8 @@
 //! How much a replay prints: a summary, or with `--full` everything.
 
 use terminal::counted;
-use traces::Doctor;
-use traces::{Finding, FindingKind};
-use warnings::Note;
+use traces::{Doctor, Finding, FindingKind};
+use warnings::{Note, Spelling};
 
 /// Maximum number of lines of brief output, including the notes and warnings on standard error.
 pub(crate) const BRIEF_LINES_MAX: usize = 25;
@@ -42,14 +41,17 @@ impl Detail {
     /// Returns the notes of the trace reader that are printed before the replay starts.
     ///
     /// If brief output has no room for all notes, it keeps the most important ones.
-    pub(crate) fn notes(self, doctor: &ExtendedDoctor) -> Vec<String> {
+    pub(crate) fn notes(self, doctor: &Doctor) -> Vec<String> {
         if self == Self::Full || doctor.findings.len() <= BRIEF_NOTES_MAX {
             return doctor.lines(|_| true);
         }
         let mut findings = Vec::from_iter(&doctor.findings);
         findings.sort_by_key(|finding| rank(finding, finding.note()));
         shortened(
-            findings.into_iter().map(|finding| doctor.line(finding)).collect(),
+            findings
+                .into_iter()
+                .map(|finding| doctor.line(finding, Spelling::CommandLine))
+                .collect(),
             BRIEF_NOTES_MAX,
             "more note",
         )

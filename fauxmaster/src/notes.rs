@@ -8,9 +8,7 @@ use scheduler::Policy;
 use scheduler::kube::Release;
 use serde::Serialize;
 use serde_json::{Map, Value};
-use traces::trace::ExtendedTrace;
-use traces::{Concerns, Finding, FindingKind, Trace};
-use traces::{ExtendedDoctor, Notes};
+use traces::{Doctor, Finding, FindingKind, Trace};
 use warnings::{Note, Spelling, Warning};
 
 use crate::kube;
@@ -21,41 +19,27 @@ use terminal::complain;
 /// all notes.
 #[must_use]
 pub fn notes(trace: &Trace, policies: &[&Policy], start: Start) -> Vec<String> {
-    // Without the values of its notes, a doctor has the words of the command line.
-    let doctor = ExtendedDoctor::new(trace.doctor.clone(), Notes::default());
-    lines(trace, doctor, policies, start, Spelling::CommandLine)
+    lines(trace, policies, start, Spelling::CommandLine)
 }
 
 /// Returns all notes in the words of a front end.
 #[must_use]
-pub fn spelled(extended: &ExtendedTrace, spelling: Spelling) -> Vec<String> {
-    lines(&extended.trace, extended.doctor(), &[], Start::Empty, spelling)
+pub fn spelled(trace: &Trace, spelling: Spelling) -> Vec<String> {
+    lines(trace, &[], Start::Empty, spelling)
 }
 
-fn lines(
-    trace: &Trace,
-    doctor: ExtendedDoctor,
-    policies: &[&Policy],
-    start: Start,
-    spelling: Spelling,
-) -> Vec<String> {
+fn lines(trace: &Trace, policies: &[&Policy], start: Start, spelling: Spelling) -> Vec<String> {
     if traces::is_bundled(&trace.source) {
         return Vec::new();
     }
-    let has = |reads_pods: bool| {
-        policies.is_empty()
-            || policies.iter().any(|policy| policy.abilities().reads_pods == reads_pods)
-    };
-    let (has_kubernetes, has_others) = (has(true), has(false));
+    let has_borg_policy =
+        policies.is_empty() || policies.iter().any(|policy| !policy.abilities().reads_pods);
     let ignores_soft_rules =
         policies.is_empty() || policies.iter().any(|policy| !policy.abilities().honours_soft_rules);
-    let doctor = doctor.only(|&Finding { kind, .. }| match kind.concerns() {
+    let doctor = trace.doctor.clone().only(|&Finding { kind, .. }| {
         // A packing from the recorded state places waiting tasks too.
-        _ if kind == FindingKind::WaitingTask && start == Start::Recorded => false,
-        _ if kind == FindingKind::UnseenRule && !ignores_soft_rules => false,
-        Concerns::Everyone => true,
-        Concerns::Borg => has_others,
-        Concerns::Kubernetes => has_kubernetes,
+        (kind != FindingKind::WaitingTask || start != Start::Recorded)
+            && (kind != FindingKind::UnseenRule || ignores_soft_rules && has_borg_policy)
     });
     let mut lines = spelled_lines(&doctor, spelling);
     let mut hints: Vec<Warning> =
@@ -70,7 +54,7 @@ fn lines(
 /// Returns the lines of a doctor. A data frame of Python has no file that its user knows of, so its lines name no path,
 /// and leave out what only repeats the frame.
 #[must_use]
-pub fn spelled_lines(doctor: &ExtendedDoctor, spelling: Spelling) -> Vec<String> {
+pub fn spelled_lines(doctor: &Doctor, spelling: Spelling) -> Vec<String> {
     let keeps_names = |mapping: &str| {
         mapping
             .split(',')
@@ -126,7 +110,7 @@ fn other_release(trace: &Trace, policy: &Policy) -> Option<Warning> {
 /// A note of the reader as values.
 #[derive(Debug, Serialize)]
 pub(crate) struct NoteCode<'a> {
-    code: &'static str,
+    code: String,
     count: u64,
     /// The place of the first occurrence.
     file: &'a str,
@@ -136,7 +120,7 @@ pub(crate) struct NoteCode<'a> {
 }
 
 impl<'a> NoteCode<'a> {
-    pub(crate) fn all_of(doctor: &'a ExtendedDoctor) -> Vec<Self> {
+    pub(crate) fn all_of(doctor: &'a Doctor) -> Vec<Self> {
         let of = |finding: &'a Finding| Self {
             code: finding.code(),
             count: finding.count,

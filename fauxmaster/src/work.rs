@@ -23,7 +23,6 @@ use traces::name::TraceName;
 use traces::reading::MachineForm;
 use traces::speeds::WorkUnit;
 use traces::stream::{Holding, Recording, Stream};
-use traces::trace::ExtendedTrace;
 use traces::{ReadOptions, Reading, Trace, TraceError};
 use warnings::Warning;
 
@@ -82,11 +81,6 @@ fn is_generated(trace: &TraceName) -> bool {
 /// # Errors
 /// As that does.
 pub fn load(trace: &str, options: ReadOptions) -> anyhow::Result<Trace> {
-    Ok(load_extended(trace, options)?.trace)
-}
-
-/// Does the same as [`load`], and keeps the values of the notes.
-pub fn load_extended(trace: &str, options: ReadOptions) -> anyhow::Result<ExtendedTrace> {
     let name = TraceName::new(trace);
     let Some(at) = name.options().at.as_ref().filter(|_| is_generated(&name)) else {
         return Ok(name.load(options)?);

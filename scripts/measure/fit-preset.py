@@ -29,6 +29,9 @@ def measure(hours: str, ratio: float | None) -> dict[str, float]:
     command = [sys.argv[1], "replay", "--json", "--quiet", "--trace", sys.argv[2], *f"{who} {hours}".split()]
     report = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
     bands = [it for it in report["bands"] if it["band"] in ("free", "batch")]
+    for band in bands:
+        evictions = report["metrics"]["evictions_per_task_week"]["by_band"]
+        band["evictions_per_task_week"] = evictions[band["band"]]
     totals = {f"{band['band']}: {name}": band[key] for band in bands for name, key in TOTALS.items()}
     return {ALLOCATION: 100 * report["allocation"]["cpu"]} | totals
 

@@ -229,7 +229,7 @@ impl<'h> Lab<'h> {
     fn input(&self, setup: &Setup) -> anyhow::Result<Arc<Input>> {
         let reading = Arc::clone(lock(&self.inputs).entry(setup.input_key()).or_default());
         let read = || {
-            let input = setup.read_streamed().map_err(|error| format!("{error:#}"))?;
+            let input = setup.read().map_err(|error| format!("{error:#}"))?;
             self.tell_once(&self.notes(&input));
             Ok(Arc::new(input))
         };

@@ -34,11 +34,11 @@ fn the_example_of_the_manual_gives_the_numbers_of_single_replays() {
     assert!(site.read("out/results.csv").starts_with("policy,offered-load,seed,metric,value\n"));
     let line = "--trace=part:100,seed=2:google-2011-4h --queue=fifo --start=empty --accounting=limits --policy=random-fit --offered-load=0.95 --seed=2";
     let matches = fauxmaster::measure::Command::Replay.parser().get_matches_from(line.split(' '));
-    let mut shape: fauxmaster::scenario::ReplayShape =
+    let config: fauxmaster::run::RunConfig =
         clap::FromArgMatches::from_arg_matches(&matches).unwrap();
-    shape.resolve().unwrap();
-    let mut work = shape.read().unwrap();
-    let options = shape.prepare(&mut work, shape.options(None).unwrap()).unwrap();
+    let run = config.resolve().unwrap();
+    let mut work = run.read().unwrap();
+    let options = run.prepare(&mut work, run.options(None).unwrap()).unwrap();
     let alone =
         work.replay(&options, &mut (), false, None).unwrap().metrics.value("cpu_waiting").unwrap();
     let rows = site.rows("out/results.csv");

@@ -16,7 +16,7 @@ use traces::Doctor;
 use traces::ReadOptions;
 use traces::history::HistoryOptions;
 use traces::name::TraceName;
-use traces::streamed::{Followed, follow_until};
+use traces::streamed::Followed;
 
 use super::NAME;
 use crate::notes::NoteCode;
@@ -103,7 +103,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
         true => {
             let mut observed = Observed::default();
             let Followed { kinship, doctor, .. } =
-                follow_until(trace, options, until_us, &mut |event| {
+                traces::follow(trace, options, until_us, &mut |event| {
                     observed.apply(event);
                 })?;
             (observed.describe(&kinship), doctor)

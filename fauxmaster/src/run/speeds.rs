@@ -27,8 +27,7 @@ impl Run {
         let (mut rows, mut notes) = (BTreeMap::new(), Vec::new());
         for path in &self.speeds {
             notes.push(
-                traces::speeds::read(path, &mut rows, &self.table_options())
-                    .context("--speeds")?,
+                traces::speeds::read(path, &mut rows, &self.table_options()).context("--speeds")?,
             );
         }
         Ok((Speeds::new(rows)?, notes))

@@ -37,7 +37,7 @@ pub fn plan(
     budget: Budget,
     solver: Option<Solver>,
 ) -> Vec<(Assignment, Choice)> {
-    plan(start, tasks, &[], options, budget, solver)
+    plan_with_gangs(start, tasks, &[], options, budget, solver)
 }
 
 /// Does the same as [`plan`], and lets the search of a policy that weighs losses start waiting gangs too. This is unstable.
@@ -45,7 +45,7 @@ pub fn plan(
 /// # Panics
 /// If a task already has a place.
 #[must_use]
-pub fn plan(
+pub fn plan_with_gangs(
     start: Snapshot<'_>,
     tasks: &[TaskId],
     gangs: &[Vec<TaskId>],

@@ -193,8 +193,8 @@ fn the_optimizer_evicts_a_gang_for_tasks_that_are_worth_it_only_together() {
     let mut mirror = Mirror::new(local.state().clone());
     let mut proposals = |local: &Local, budget| {
         let batch = mirror.batch(local.now()).expect("the losses have changed");
-        let plan =
-            batch.plan(|start, tasks, options| online::plan(start, tasks, options, budget, None));
+        let plan = batch
+            .plan(|start, tasks, options| online::plan(start, tasks, &[], options, budget, None));
         mirror.propose(local.now(), plan, 2000)
     };
 
@@ -326,7 +326,7 @@ fn the_optimizer_proposes_no_eviction_that_the_settings_forbid() {
 
         let batch = Mirror::new(local.state().clone()).batch(local.now()).unwrap();
         let plan = batch.plan(|start, tasks, options| {
-            online::plan(start, tasks, options, Budget::Steps(100), None)
+            online::plan(start, tasks, &[], options, Budget::Steps(100), None)
         });
         assert_eq!(plan.placed_count(), 0, "{policy}");
     }

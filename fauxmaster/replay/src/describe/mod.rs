@@ -1,7 +1,7 @@
 //! Describes a trace over time in figures, so that a real trace and a synthetic one can be held side
 //! by side.
 //!
-//! In: the events of a trace, as `traces::follow_with_kinship` passes them on, and how its jobs are
+//! In: the events of a trace, as `traces::follow` passes them on, and how its jobs are
 //! related. Out: a [`Description`]: how jobs arrive, how large they are, how long they run, and what
 //! they have in common. Rows are taken as they stand. "The beginning" is that of the trace; what was
 //! there before is counted by itself and arrives at no time.

@@ -1,7 +1,6 @@
 //! Google's trace of 2011, against facts that were computed from the same tables by other means.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 use replay::Progress;
 use serde_json::Value;
@@ -37,9 +36,8 @@ fn the_recorded_cell_has_the_known_numbers_at_each_hour() {
     };
     let facts: Value = serde_json::from_slice(&std::fs::read(facts).unwrap()).unwrap();
     let mut recorded = Recorded::default();
-    traces::follow(&format!("google-2011:{}", folder.display()), STRICT, &mut |event| {
+    traces::follow(&format!("google-2011:{}", folder.display()), STRICT, u64::MAX, &mut |event| {
         recorded.apply(event);
-        ControlFlow::Continue(())
     })
     .unwrap();
     let ours = serde_json::to_value(recorded.finish()).unwrap();
@@ -160,11 +158,10 @@ fn tasks_on_their_recorded_machines_end_and_return_at_the_recorded_microsecond()
         driven.progress = Progress::new();
     }
     let mut counts = Counts::default();
-    traces::follow(&trace, STRICT, &mut |event| {
+    traces::follow(&trace, STRICT, u64::MAX, &mut |event| {
         if let Event::Task(event) = event {
             tasks.get_mut(&event.task).expect("each has a life").apply(event, &mut counts);
         }
-        ControlFlow::Continue(())
     })
     .unwrap();
     // Computed from the same tables by other means. Those counts take each restart for one, and this

@@ -13,9 +13,9 @@ fn describe(folder: &Path) -> Option<Description> {
     let mut observed = Observed::default();
     let trace = format!("google-2011:{}", folder.display());
     let options = ReadOptions { lenient: false };
-    let read = traces::follow_with_kinship(&trace, options, u64::MAX, &mut |event| {
+    let read = traces::follow(&trace, options, u64::MAX, &mut |event| {
         observed.apply(event);
     });
-    let (kinship, _) = read.unwrap();
+    let kinship = read.unwrap().kinship;
     observed.describe(&kinship)
 }
