@@ -213,9 +213,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
 
 /// Returns the options of an export, with a new salt if names are to be hashed.
 fn export_options(hashes_names: bool) -> traces::export::ExportOptions {
-    let mut options = traces::export::ExportOptions::default();
-    options.salt = hashes_names.then(rand::random);
-    options
+    traces::export::ExportOptions { salt: hashes_names.then(rand::random) }
 }
 
 fn run_kube_check(args: &KubeArgs) -> anyhow::Result<ExitCode> {

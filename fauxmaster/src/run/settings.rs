@@ -140,34 +140,34 @@ impl Run {
     /// # Errors
     /// If a setting of the batch queue is wrong.
     pub fn scenario(&self) -> anyhow::Result<Scenario> {
-        let mut scenario = Scenario::default();
-        scenario.start = self.initial_state();
-        scenario.checks_invariants = self.check_invariants;
-        scenario.is_job_table = self.trace_name.traits().is_job_table;
-        scenario.drains = self.drain;
-        scenario.decision_time = self.decision_time.map(Into::into).unwrap_or_default();
-        scenario.has_master_rules = self.has_master_rules();
-        scenario.has_rules_6 = self.rules == Some(super::choices::RulesName::Master6);
-        (scenario.grace_us, scenario.start_delay_us) =
-            (micros(self.grace_period), micros(self.start_delay));
-        scenario.has_cpu_contention = self.cpu_contention;
-        scenario.checkpoint_every_us = micros(self.checkpoint_interval).try_into().ok();
-        scenario.allows_bursts = self.right_size.is_some();
-        scenario.usage_follows_progress = self.usage_follows_progress();
-        scenario.models_usage = self.has_usage_model();
-        scenario.outages = self.outages();
-        scenario.measures_exposure =
-            self.outages().is_some() || self.racks.is_some() || self.spread_services;
-        scenario.schedulers = self.omega();
-        scenario.queueing = self.queueing()?;
-        scenario.migration = self.migrate.map(|cost| {
-            let mut migration = Migration::default();
-            migration.cost_us = cost.pause.micros();
-            migration.restarts = cost.restarts;
-            migration.budget = self.migration_budget;
-            migration
-        });
-        Ok(scenario)
+        Ok(Scenario {
+            start: self.initial_state(),
+            checks_invariants: self.check_invariants,
+            is_job_table: self.trace_name.traits().is_job_table,
+            drains: self.drain,
+            decision_time: self.decision_time.map(Into::into).unwrap_or_default(),
+            has_master_rules: self.has_master_rules(),
+            has_rules_6: self.rules == Some(super::choices::RulesName::Master6),
+            grace_us: micros(self.grace_period),
+            start_delay_us: micros(self.start_delay),
+            has_cpu_contention: self.cpu_contention,
+            checkpoint_every_us: micros(self.checkpoint_interval).try_into().ok(),
+            allows_bursts: self.right_size.is_some(),
+            usage_follows_progress: self.usage_follows_progress(),
+            models_usage: self.has_usage_model(),
+            outages: self.outages(),
+            measures_exposure: self.outages().is_some()
+                || self.racks.is_some()
+                || self.spread_services,
+            schedulers: self.omega(),
+            queueing: self.queueing()?,
+            migration: self.migrate.map(|cost| Migration {
+                cost_us: cost.pause.micros(),
+                restarts: cost.restarts,
+                budget: self.migration_budget,
+            }),
+            ..Scenario::default()
+        })
     }
 
     fn omega(&self) -> Option<Schedulers> {

@@ -103,9 +103,12 @@ impl Workload {
             ..Options::new(Policy::by_name(self.policy).unwrap(), Accounting::Recorded)
         };
         let mut moves = Moves::default();
-        let mut scenario = Scenario::default();
-        (scenario.has_master_rules, scenario.grace_us) = (true, self.grace_s * 1_000_000);
-        scenario.has_rules_6 = true;
+        let mut scenario = Scenario {
+            has_master_rules: true,
+            has_rules_6: true,
+            grace_us: self.grace_s * 1_000_000,
+            ..Scenario::default()
+        };
         scenario.queueing.settings = self.queue.clone();
         history.gangs = self.queue.discipline.is_some();
         let requested = (0..)

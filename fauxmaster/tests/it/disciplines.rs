@@ -191,7 +191,7 @@ fn a_job_ends_at_its_requested_time_and_a_missing_request_makes_an_oracle() {
     assert_eq!(list(&site, "--queue fifo", "finish_time"), [100.0, 105.0]);
     let site = table("name,cpu m,1", "id,submit,duration,requested_time a,0,100, b,1,5,60");
     assert_eq!(site.replay("--queue fcfs")["oracle"], false);
-    let output = site.run("replay --queue easy --trace");
+    let output = site.run("replay --queue easy --full --trace");
     assert!(String::from_utf8(output.stdout).unwrap().contains("queue easy (oracle)"));
     assert!(String::from_utf8(output.stderr).unwrap().contains("true run times of jobs without"));
 }

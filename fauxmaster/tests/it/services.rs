@@ -44,7 +44,7 @@ fn both_systems_spread_services_over_machines_and_racks_only_on_request() {
     }
 
     let has_caveat = |options| {
-        String::from_utf8(site.run(&format!("replay {options} --trace")).stdout)
+        String::from_utf8(site.run(&format!("replay --full {options} --trace")).stdout)
             .unwrap()
             .contains("bare pods")
     };

@@ -156,8 +156,7 @@ impl Speeds {
     #[must_use]
     pub fn alone(&self, place: Place<'_>) -> f64 {
         let number = |is_factor, spans: &[Option<Span>]| {
-            let mut pattern = Row::default();
-            pattern.is_factor = is_factor;
+            let pattern = Row { is_factor, ..Row::default() };
             self.find(place, &mut [pattern], spans).map(|it| it.0)
         };
         let spans = place.spans();

@@ -128,9 +128,8 @@ fn setting() -> impl Strategy<Value = (Options, Scenario)> {
                 warm_up_us: 0,
                 ..Options::new(policy(name, has_hooks), accounting)
             };
-            let mut scenario = Scenario::default();
-            scenario.start = if is_empty { Start::Empty } else { Start::Recorded };
-            scenario.drains = drains;
+            let start = if is_empty { Start::Empty } else { Start::Recorded };
+            let mut scenario = Scenario { start, drains, ..Scenario::default() };
             scenario.migration = (migrates && queue != "omega").then(Default::default);
             scenario.migration.iter_mut().for_each(|it| it.cost_us = 3 * SECOND);
             if is_slow || queue == "omega" {
