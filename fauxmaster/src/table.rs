@@ -206,7 +206,7 @@ pub fn of_why(name: &str, explanation: &Explanation, is_in_alloc: bool) -> Strin
 
 /// Formats the reasons why a task is pending under a Kubernetes policy.
 #[must_use]
-pub fn of_why_in_kubernetes(name: &str, explanation: &InKubernetes<impl ToString>) -> String {
+pub fn of_why_in_kubernetes(name: &str, explanation: &InKubernetes) -> String {
     let reasons = table_of_reasons(&explanation.ruled_out, explanation.feasible_count);
     let all = counted(explanation.node_count, "node");
     let said = &explanation.message;

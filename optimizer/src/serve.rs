@@ -76,14 +76,7 @@ pub fn serve(args: &ServeArgs) -> anyhow::Result<()> {
     let plan = |batch: Batch, _: &Mirror, _| {
         let gangs = batch.gangs();
         batch.plan(|start, tasks, options| {
-            online::plan_with_gangs(
-                start,
-                tasks,
-                &gangs,
-                options,
-                search,
-                Some(crate::milp::solve_all),
-            )
+            online::plan(start, tasks, &gangs, options, search, Some(crate::milp::solve_all))
         })
     };
     Server::new("optimizer", &args.cell, args.user.clone(), time / 2, patience)?.serve(

@@ -184,7 +184,7 @@ impl<'c> Draft<'c> {
         if is_open { self.snapshot.open(row) } else { self.snapshot.close(row) }
     }
 
-    /// Lets a node join or leave a recorded cluster. This is unstable.
+    /// Lets a node join or leave a recorded cluster.
     pub fn set_present(&mut self, row: usize, is_present: bool) {
         self.snapshot.set_present(row, is_present);
     }

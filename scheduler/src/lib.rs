@@ -70,6 +70,3 @@ pub use state::accounting::{Accounting, UsageRatio};
 pub use state::feasible;
 pub use state::occupancy::Occupancy;
 pub use state::snapshot::{Gpus, Placement, Slot, Snapshot};
-
-/// Earlier names, kept for programs that use them.
-pub use self::{kube as k8s, state::occupancy::Occupancy as Rooms};

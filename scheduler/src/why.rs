@@ -8,7 +8,7 @@ use std::fmt;
 
 use cell::{DomainKind, JobKind, TaskId};
 
-use crate::kube::{Reason, Rejection};
+use crate::kube::Reason;
 use crate::policy::{PassOptions, Policy};
 use crate::state::accounting::Accounting;
 use crate::state::feasible::{Infeasible, reasons};
@@ -47,14 +47,14 @@ pub struct Explanation {
 
 /// The reasons why a task has no place under Kubernetes' rules.
 #[derive(Clone, Debug, PartialEq)]
-pub struct InKubernetes<R = Rejection> {
+pub struct InKubernetes {
     /// Number of nodes.
     pub node_count: usize,
     /// Number of nodes on which the pod fits at present.
     pub feasible_count: usize,
     /// Number of nodes that each reason rules out, in the order in which filters run. A node counts
     /// for its first reason only, so these numbers and `feasible_count` add up to `node_count`.
-    pub ruled_out: Vec<(R, usize)>,
+    pub ruled_out: Vec<(Reason, usize)>,
     /// The message that kube-scheduler would report:
     /// `0/20 nodes are available: 3 Insufficient cpu, …`.
     pub message: String,
@@ -69,20 +69,10 @@ pub fn explain_in_kubernetes(
     snapshot: &Snapshot<'_>,
     task: TaskId,
 ) -> Option<InKubernetes> {
-    explain_by_reason(policy, snapshot, task)
-}
-
-/// Does the same as [`explain_in_kubernetes`] with any type of reasons; [`Reason`] also names volumes.
-#[must_use]
-pub fn explain_by_reason<R: From<Reason> + Ord>(
-    policy: &Policy,
-    snapshot: &Snapshot<'_>,
-    task: TaskId,
-) -> Option<InKubernetes<R>> {
     let (rejections, message) = policy.rejections(snapshot, task)?;
-    let mut ruled_out: BTreeMap<R, usize> = BTreeMap::new();
+    let mut ruled_out: BTreeMap<Reason, usize> = BTreeMap::new();
     for first in rejections.iter().filter_map(|of_node| of_node.first()) {
-        *ruled_out.entry(first.clone().into()).or_default() += 1;
+        *ruled_out.entry(first.clone()).or_default() += 1;
     }
     Some(InKubernetes {
         node_count: rejections.len(),

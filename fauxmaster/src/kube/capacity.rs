@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 
 use cell::{Cell, JobId, Task, TaskId};
-use scheduler::kube::Reason;
-use scheduler::why::{explain, explain_by_reason};
+use scheduler::why::{explain, explain_in_kubernetes};
 use scheduler::{Accounting, PassOptions, PendingLimit, Policy, Slot, Snapshot, pass_on};
 use serde::Serialize;
 
@@ -79,7 +78,7 @@ pub(super) fn ruled_out(
     snapshot: &Snapshot<'_>,
     task: TaskId,
 ) -> Vec<(String, usize)> {
-    match explain_by_reason::<Reason>(policy, snapshot, task) {
+    match explain_in_kubernetes(policy, snapshot, task) {
         Some(explanation) => crate::table::in_words(&explanation.ruled_out),
         None => crate::table::in_words(&explain(snapshot, task).ruled_out),
     }

@@ -18,8 +18,7 @@ use std::process::ExitCode;
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use scheduler::kube::Reason;
-use scheduler::why::{explain, explain_by_reason};
+use scheduler::why::{explain, explain_in_kubernetes};
 use serde::Serialize;
 use traces::Trace;
 
@@ -346,7 +345,7 @@ fn run_why(args: &WhyArgs) -> anyhow::Result<ExitCode> {
         );
         return Ok(ExitCode::from(1));
     }
-    if let Some(explanation) = explain_by_reason::<Reason>(&options.policy, end, task) {
+    if let Some(explanation) = explain_in_kubernetes(&options.policy, end, task) {
         let text = if args.json {
             json(&WhyJson {
                 task: &args.task,

@@ -36,15 +36,9 @@ pub mod part;
 pub mod repack;
 pub mod room;
 
-mod compat;
 mod first_fit;
 mod insert;
 pub mod least_loss;
 mod search;
 pub mod stage;
 mod state;
-
-/// Kept for programs that use it.
-pub mod session {
-    pub use crate::compat::Session;
-}

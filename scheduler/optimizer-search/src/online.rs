@@ -25,27 +25,12 @@ use crate::state::State;
 
 /// Plans waiting tasks, given in the order of their submission, by a policy that is not Kubernetes'. With a
 /// solver, the search goes on after its sweep. Victims may have assignments of their own, after their eviction.
-/// A policy that weighs losses has a search of its own, which needs no solver.
+/// A policy that weighs losses has a search of its own, which needs no solver and may also start the waiting `gangs`.
 ///
 /// # Panics
 /// If a task already has a place.
 #[must_use]
 pub fn plan(
-    start: Snapshot<'_>,
-    tasks: &[TaskId],
-    options: &PassOptions<'_>,
-    budget: Budget,
-    solver: Option<Solver>,
-) -> Vec<(Assignment, Choice)> {
-    plan_with_gangs(start, tasks, &[], options, budget, solver)
-}
-
-/// Does the same as [`plan`], and lets the search of a policy that weighs losses start waiting gangs too. This is unstable.
-///
-/// # Panics
-/// If a task already has a place.
-#[must_use]
-pub fn plan_with_gangs(
     start: Snapshot<'_>,
     tasks: &[TaskId],
     gangs: &[Vec<TaskId>],

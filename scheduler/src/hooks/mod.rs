@@ -274,7 +274,7 @@ impl Hooks {
         Self { on_mistake: Some(Arc::new(on_mistake)), ..self }
     }
 
-    /// Takes a judge in the place of [`Hooks::score`]. It has to end a run by a panic. This is unstable.
+    /// Takes a judge in the place of [`Hooks::score`]. It has to end a run by a panic.
     #[must_use]
     pub fn judged_by(self, judge: Arc<dyn Judge>) -> Self {
         Self { judge: Some(judge), ..self }
@@ -286,7 +286,7 @@ impl Hooks {
         scorer.or_else(|| self.judge.clone())
     }
 
-    /// Whether the hooks were made by [`Hooks::with_state`]. This is unstable.
+    /// Whether the hooks were made by [`Hooks::with_state`].
     #[must_use]
     pub fn has_state(&self) -> bool {
         self.state.is_there()

@@ -50,7 +50,7 @@ pub struct Abilities {
 }
 
 impl Policy {
-    /// Returns what the policy can do. This is unstable.
+    /// Returns what the policy can do.
     #[must_use]
     pub fn abilities(&self) -> Abilities {
         let system = match self.base {

@@ -120,9 +120,6 @@ pub(super) static ABLATIONS: LazyLock<[Policy; 6]> = LazyLock::new(|| {
     ]
 });
 
-/// Names that became built in after version 0.4. A program may already have a policy of such a name, which then takes its place.
-const NEWER_NAMES: [&str; 3] = ["shape-fit-2", "load-aware", "least-loss"];
-
 /// Returns the policies of other systems and papers. Their queue is first-in-first-out inside a priority.
 fn peers() -> Vec<Policy> {
     let peer = |name, about, peer, examine| Policy {
@@ -189,10 +186,7 @@ pub(super) fn has_score(base: &Base) -> bool {
 #[must_use]
 pub fn policies() -> Vec<Policy> {
     let own = OWN.read().unwrap_or_else(PoisonError::into_inner);
-    let kept = BUILT_IN
-        .iter()
-        .filter(|built_in| own.iter().all(|policy| policy.name() != built_in.name()));
-    kept.chain(&*own).cloned().collect()
+    BUILT_IN.iter().chain(&*own).cloned().collect()
 }
 
 /// Policies from outside that are known by their names. A program adds them before it does anything
@@ -210,9 +204,7 @@ pub struct NameTaken(String);
 /// # Errors
 /// If a built-in policy has the name.
 pub fn add_policy(policy: Policy) -> Result<(), NameTaken> {
-    if !NEWER_NAMES.contains(&policy.name())
-        && BUILT_IN.iter().any(|known| known.name() == policy.name())
-    {
+    if BUILT_IN.iter().any(|known| known.name() == policy.name()) {
         return Err(NameTaken(policy.name().to_owned()));
     }
     let mut own = OWN.write().unwrap_or_else(PoisonError::into_inner);

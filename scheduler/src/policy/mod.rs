@@ -89,14 +89,6 @@ pub struct UnknownPolicy {
     reason: String,
 }
 
-impl UnknownPolicy {
-    /// Makes the error for a name that another crate looks up, such as that of a file.
-    #[must_use]
-    pub const fn because(reason: String) -> Self {
-        Self { reason }
-    }
-}
-
 impl Policy {
     /// Makes a policy of a base score alone. The queue is Borg's, and all machines are scored.
     fn new(name: Cow<'static, str>, about: &'static str, base: Base) -> Self {
@@ -153,7 +145,7 @@ impl Policy {
     }
 
     /// Marks hooks or a judge that read only the tasks that have arrived, and follow when a replay gives these other ids.
-    /// A long trace can then stay on disk. This is unstable.
+    /// A long trace can then stay on disk.
     #[must_use]
     pub fn told_of_stretches(self) -> Self {
         Self { is_told_of_stretches: true, ..self }
@@ -172,13 +164,13 @@ impl Policy {
         self.ordering
     }
 
-    /// Makes a policy whose victims a rule chooses. A model of Kubernetes can only follow its own rule. This is unstable.
+    /// Makes a policy whose victims a rule chooses. A model of Kubernetes can only follow its own rule.
     #[must_use]
     pub fn with_preemption(self, preemption: Preemption) -> Self {
         Self { preemption, ..self }
     }
 
-    /// Returns the rule of preemption. This is unstable.
+    /// Returns the rule of preemption.
     #[must_use]
     pub fn preemption(&self) -> Preemption {
         self.preemption
@@ -211,7 +203,7 @@ impl Policy {
     }
 
     /// Lets a Kubernetes policy treat a job that prefers to be spread as a Deployment, and each rack as a zone. The
-    /// profile's default constraints then spread the job. Other policies do not change. This is unstable.
+    /// profile's default constraints then spread the job. Other policies do not change.
     #[must_use]
     pub fn with_default_spreading(self) -> Self {
         Self { has_default_spreading: true, ..self }
@@ -232,7 +224,7 @@ impl Policy {
         let all = policies();
         let known = || all.iter().map(Self::name).collect::<Vec<_>>().join(", ");
         let unknown =
-            || UnknownPolicy::because(format!("unknown policy {name:?}; known are {}", known()));
+            || UnknownPolicy { reason: format!("unknown policy {name:?}; known are {}", known()) };
         all.iter()
             .chain(&*list::ABLATIONS)
             .find(|policy| policy.name() == name)
@@ -252,7 +244,7 @@ impl Policy {
         self.about
     }
 
-    /// Whether the policy keeps just the hard rules that a snapshot checks; a profile may lift or add some. This is unstable.
+    /// Whether the policy keeps just the hard rules that a snapshot checks; a profile may lift or add some.
     #[must_use]
     pub fn has_usual_filters(&self) -> bool {
         let Base::Kube(profile) = &self.base else { return true };

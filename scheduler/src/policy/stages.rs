@@ -150,7 +150,7 @@ impl<'a> PassOptions<'a> {
 
 impl Policy {
     /// Returns the policy with a fresh state, which all passes and sessions of the result share. Without this call, each
-    /// has its own. This is unstable.
+    /// has its own.
     #[must_use]
     pub fn for_run(&self) -> Cow<'_, Self> {
         match self.hooks.as_ref().and_then(|it| it.for_run()) {

@@ -231,7 +231,6 @@ impl JobQueue {
     /// Keeps no room for a job that cannot use it: a reservation ends once its job has no gap at all, and
     /// [`Round::hand_out`] preempts only for a job that then starts. A live cell needs that, because services take
     /// reserved room and tasks avoid machines. With either value, the queue follows the live cell's rules from now on.
-    /// This is unstable.
     pub fn set_work_conserving(&mut self, is_on: bool) {
         self.is_work_conserving = is_on;
         self.has_live_rules = true;

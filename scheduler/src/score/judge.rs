@@ -107,12 +107,12 @@ pub trait Judge: Send + Sync {
         false
     }
 
-    /// Whether [`Judge::rescore`] is called instead of [`Judge::score`]. This is unstable.
+    /// Whether [`Judge::rescore`] is called instead of [`Judge::score`].
     fn reads_base(&self) -> bool {
         false
     }
 
-    /// Scores machines, given the base policy's score of each. This is unstable.
+    /// Scores machines, given the base policy's score of each.
     fn rescore(
         &self,
         task: Wanted<'_>,

@@ -1,4 +1,4 @@
-//! Tells a session how a recorded Kubernetes cluster changes. These methods are unstable.
+//! Tells a session how a recorded Kubernetes cluster changes.
 
 use super::Session;
 

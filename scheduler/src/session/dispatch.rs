@@ -1,4 +1,4 @@
-//! Drives the stage that takes time for arriving jobs. These methods are unstable.
+//! Drives the stage that takes time for arriving jobs.
 
 use std::collections::BTreeSet;
 

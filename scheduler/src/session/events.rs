@@ -1,4 +1,4 @@
-//! Passes events on to the stage that listens. These methods are unstable.
+//! Passes events on to the stage that listens.
 
 use super::Session;
 use crate::stage::Event;

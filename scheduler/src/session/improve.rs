@@ -65,12 +65,12 @@ pub trait Improve<'c> {
 }
 
 impl<'a, 'c: 'a> Session<'a, 'c> {
-    /// Adds the stage that improves passes. This is unstable.
+    /// Adds the stage that improves passes.
     pub fn improve_by(&mut self, stage: impl Improve<'c> + 'a) {
         self.improve = Some(Box::new(stage));
     }
 
-    /// Whether the policy's hard rules allow all these places together. This is unstable.
+    /// Whether the policy's hard rules allow all these places together.
     pub fn admits_all(&mut self, plan: &[Assignment]) -> bool {
         if plan.is_empty() {
             return true;
@@ -95,7 +95,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         count == plan.len()
     }
 
-    /// Whether the stage that chooses victims spares one of these that still runs. This is unstable.
+    /// Whether the stage that chooses victims spares one of these that still runs.
     #[must_use]
     pub fn spares(&self, Assignment { task, victims, .. }: &Assignment) -> bool {
         let snapshot = self.placer.snapshot();
@@ -104,32 +104,32 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         costs.sum(victims).is_infinite()
     }
 
-    /// Whether a search may choose victims, which it may not if a named rule of preemption or the policy's objective does. This is unstable.
+    /// Whether a search may choose victims, which it may not if a named rule of preemption or the policy's objective does.
     #[must_use]
     pub fn leaves_victims_to_search(&self) -> bool {
         self.stages.preemption == Preemption::Policy && self.stages.objective.is_none()
     }
 
-    /// Whether the policy's objective chooses the victims. This is unstable.
+    /// Whether the policy's objective chooses the victims.
     #[must_use]
     pub fn weighs_losses(&self) -> bool {
         self.stages.objective.is_some()
     }
 
-    /// Whether a victim has to stop before it can get another place. This is unstable.
+    /// Whether a victim has to stop before it can get another place.
     #[must_use]
     pub fn holds_victims(&self) -> bool {
         self.master.is_some()
     }
 
-    /// Returns the gangs and single tasks that had their turn in the last pass, and still wait. This is unstable.
+    /// Returns the gangs and single tasks that had their turn in the last pass, and still wait.
     #[must_use]
     pub fn passed_over(&self) -> Vec<Vec<TaskId>> {
         let queued = self.jobs.iter().flat_map(|jobs| jobs.passed_over());
         self.waiting().into_iter().map(|task| vec![task]).chain(queued).collect()
     }
 
-    /// Corrects the last pass. All tasks of a gang must have the same kind of correction. This is unstable.
+    /// Corrects the last pass. All tasks of a gang must have the same kind of correction.
     pub fn correct(&mut self, corrections: &[(TaskId, Correction)], now_ms: u64) {
         // All tasks leave before any is placed, so that each finds its GPU devices free.
         for &(task, correction) in corrections {
@@ -175,7 +175,7 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
         }
     }
 
-    /// Adds a task to the queue again that was admitted before. This is unstable.
+    /// Adds a task to the queue again that was admitted before.
     pub fn put_back(&mut self, task: TaskId, now_ms: u64) {
         self.join_queue(task, now_ms);
     }

@@ -1,4 +1,4 @@
-//! The stage that looks after running tasks, for the owner of the cell. These methods are unstable.
+//! The stage that looks after running tasks, for the owner of the cell.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

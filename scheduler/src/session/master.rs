@@ -1,5 +1,4 @@
-//! The queues by the rules of the live master: a victim is away while it stops, and then has its old turn again. These
-//! methods are unstable.
+//! The queues by the rules of the live master: a victim is away while it stops, and then has its old turn again.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Drives the stage that rents and returns machines. These methods are unstable.
+//! Drives the stage that rents and returns machines.
 
 use cell::TaskId;
 

@@ -1,4 +1,4 @@
-//! Saves a session, so that another one decides as this one would have. These methods are unstable.
+//! Saves a session, so that another one decides as this one would have.
 
 use cell::{Bytes, MilliCpu, TaskId};
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ pub struct Saved {
 }
 
 impl Saved {
-    /// Lets the next session try all waiting tasks again, as one does that is restored from a file. This is unstable.
+    /// Lets the next session try all waiting tasks again, as one does that is restored from a file.
     pub fn forget_failures(&mut self) {
         self.place.pass.iter_mut().for_each(|pass| pass.failures = None);
     }

@@ -59,7 +59,7 @@ pub struct Event {
 }
 
 impl Event {
-    /// Makes an event, for the owner of a cell. This is unstable.
+    /// Makes an event, for the owner of a cell.
     #[must_use]
     pub fn new(
         time: f64,

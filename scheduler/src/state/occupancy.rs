@@ -126,20 +126,20 @@ impl Occupancy {
         }
     }
 
-    /// Begins to keep a memory of tasks for a policy that learns, or drops it. This is unstable.
+    /// Begins to keep a memory of tasks for a policy that learns, or drops it.
     pub fn set_learning(&mut self, cell: &Cell, learns: bool) {
         self.arrivals = learns.then(|| Arc::new(Arrivals::of_placed(cell, self)));
         self.recent = Arc::default();
         self.services = None;
     }
 
-    /// Whether there is such a memory. This is unstable.
+    /// Whether there is such a memory.
     #[must_use]
     pub fn is_learning(&self) -> bool {
         self.arrivals.is_some()
     }
 
-    /// Adds a task to that memory, if there is one. This is unstable.
+    /// Adds a task to that memory, if there is one.
     pub fn learn(&mut self, cell: &Cell, task: TaskId) {
         let shape = self.is_learning().then(|| Shape::of(cell, self, task)).flatten();
         if let Some((arrivals, shape)) = self.arrivals.as_mut().zip(shape) {
@@ -148,19 +148,19 @@ impl Occupancy {
         }
     }
 
-    /// Takes that memory over from the occupancy that this one replaces. This is unstable.
+    /// Takes that memory over from the occupancy that this one replaces.
     pub fn learn_from(&mut self, earlier: &Self) {
         self.arrivals.clone_from(&earlier.arrivals);
         self.recent.clone_from(&earlier.recent);
         self.services.clone_from(&earlier.services);
     }
 
-    /// Names the services of the cell, for the passes that begin from now on. This is unstable.
+    /// Names the services of the cell, for the passes that begin from now on.
     pub fn set_services(&mut self, services: Arc<Services>) {
         self.services = Some(services);
     }
 
-    /// Lets the passes that begin from now on read the past usage of jobs. This is unstable.
+    /// Lets the passes that begin from now on read the past usage of jobs.
     pub fn set_usage_history(&mut self, history: Option<Arc<dyn UsageHistory>>) {
         self.usage_history = history;
     }
@@ -169,7 +169,7 @@ impl Occupancy {
         self.usage_history.as_ref()
     }
 
-    /// Lets the passes that begin from now on read what each task stands to lose. This is unstable.
+    /// Lets the passes that begin from now on read what each task stands to lose.
     pub fn set_stakes(&mut self, stakes: Option<Arc<dyn Stakes>>) {
         self.stakes = stakes;
     }

@@ -82,7 +82,7 @@ impl<'c> Snapshot<'c> {
     }
 
     /// Makes a [recorded](Snapshot::recorded) or an [empty](Snapshot::empty) snapshot of all machines. The `absent` machines take
-    /// little memory until they get a task. This is unstable.
+    /// little memory until they get a task.
     #[must_use]
     pub fn with_absent(
         cell: &'c Cell,
@@ -199,17 +199,17 @@ impl<'c> Snapshot<'c> {
         self.timeline = Some(timeline);
     }
 
-    /// Names the services of the cell, for the passes that begin from now on. This is unstable.
+    /// Names the services of the cell, for the passes that begin from now on.
     pub fn set_services(&mut self, services: Arc<Services>) {
         self.occupancy.set_services(services);
     }
 
-    /// Lets the passes that begin from now on read the past usage of jobs. This is unstable.
+    /// Lets the passes that begin from now on read the past usage of jobs.
     pub fn set_usage_history(&mut self, history: Option<Arc<dyn UsageHistory>>) {
         self.occupancy.set_usage_history(history);
     }
 
-    /// Lets the passes that begin from now on read what each task stands to lose. This is unstable.
+    /// Lets the passes that begin from now on read what each task stands to lose.
     pub fn set_stakes(&mut self, stakes: Option<Arc<dyn Stakes>>) {
         self.occupancy.set_stakes(stakes);
     }

@@ -44,11 +44,13 @@ pub struct Past {
     pub speed: Option<f64>,
 }
 
-/// What the owner knows about the kinds and speeds of its jobs. This is unstable.
+/// What the owner knows about the kinds and speeds of its jobs.
 pub trait Profiles: Send + Sync {
+    /// The kind of a job, by which a table of speeds knows it.
     fn kind(&self, job: JobId) -> &str;
     /// The least, the submitted and the greatest number of tasks of an elastic job.
     fn task_counts(&self, job: JobId) -> Option<[u32; 3]>;
+    /// The three speeds of [`View::speeds_on`].
     fn speeds(&self, task: TaskId, row: usize, task_count: u32) -> [f64; 3];
 }
 
@@ -89,6 +91,7 @@ pub struct Timeline {
     pub finished: Vec<FinishedJob>,
     /// Past usage, if the owner knows it.
     pub usage: Option<Usage>,
+    /// The kinds and speeds of jobs, if the owner knows them.
     pub profiles: Option<Arc<dyn Profiles>>,
     /// The state of each machine, if there is an autoscaler.
     pub machines: Vec<MachineState>,

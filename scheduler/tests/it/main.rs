@@ -22,5 +22,6 @@ mod queue;
 mod regressions;
 mod rescore;
 mod scores;
+mod session;
 mod terms;
 mod why;

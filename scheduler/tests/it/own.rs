@@ -129,8 +129,10 @@ fn an_own_score_decides_as_the_built_in_one() {
     assert_eq!(ours.assignments, builtin.assignments);
     add_policy(own).unwrap();
     assert_eq!(Policy::by_name("mine").unwrap().name(), "mine");
-    let taken = add_policy(Policy::own("best-fit", "", BestFit)).unwrap_err().to_string();
-    assert!(taken.contains("best-fit") && taken.contains("another"), "{taken}");
+    for name in ["best-fit", "shape-fit-2"] {
+        let taken = add_policy(Policy::own(name, "", BestFit)).unwrap_err().to_string();
+        assert!(taken.contains(name) && taken.contains("another"), "{taken}");
+    }
 }
 
 /// Best fit, written as a user would.

@@ -7,11 +7,11 @@ use cell::spec::CellBuilder;
 use rand::RngExt;
 use scheduler::loss::objective::stake_of;
 use scheduler::state::stakes::{Activity, Setback, Stake, Stakes};
-use scheduler::{Accounting, Draft, Policy, Slot, Speed, Step};
+use scheduler::{Accounting, Draft, Policy, Session, Slot, Speed, Step};
 use serde_json::{from_value, json};
 
 use super::*;
-use crate::session::Session;
+use crate::stage::add_search;
 
 fn any_cell(random: &mut ChaCha8Rng) -> Cell {
     let mut builder = CellBuilder::default();
@@ -88,20 +88,21 @@ fn plans_keep_the_rules_and_are_never_worse_alone_live_or_in_a_session() {
         };
         let empty = Snapshot::empty(&cell, &Slot::all(&cell), Accounting::Recorded);
         let budget = Budget::Steps(100);
-        let mut session = Session::new(scheduler::Session::new(empty, &options), budget);
+        let mut session = Session::new(empty, &options);
+        add_search(&mut session, budget, None);
         for _ in 0..8 {
             session.set_open(0, random.random_bool(0.8), 0);
             for (id, _, task) in cell.tasks() {
                 match (session.snapshot().placement(id), random.random_range(0..5)) {
                     (None, 0) if !session.waiting().contains(&id) => session.submit(id, 0),
-                    (Some(_), 0) => session.remove(id),
+                    (Some(_), 0) => drop(session.remove(id)),
                     (Some(_), 1) => session.reserve(id, cell::MilliCpu(500), task.limit.ram),
                     _ => {}
                 }
             }
             let (start, tasks) = (session.snapshot().clone(), session.waiting());
             let scores = |budget, solver| {
-                let planned = plan(start.clone(), &tasks, &options, budget, solver);
+                let planned = plan(start.clone(), &tasks, &[], &options, budget, solver);
                 let whole: Vec<_> = planned.into_iter().map(|it| it.0).collect();
                 let live = live_part(&start, whole.clone());
                 [whole, live].map(|it| checked(&start, &tasks, &it).0)
@@ -195,7 +196,7 @@ fn plans_for_least_loss_keep_the_rules_and_never_lose_more() {
         start.set_stakes(Some(Arc::new(DrawnStakes { waiting: tasks.clone() })));
 
         let planned = |budget| {
-            plan(start.clone(), &tasks, &options, budget, None)
+            plan(start.clone(), &tasks, &[], &options, budget, None)
                 .into_iter()
                 .map(|(assignment, _)| assignment)
                 .collect::<Vec<_>>()

@@ -106,7 +106,7 @@ impl ClusterRules {
 }
 
 impl Snapshot<'_> {
-    /// Lets a node join or leave a recorded cluster. The caller also closes an absent node. This is unstable.
+    /// Lets a node join or leave a recorded cluster. The caller also closes an absent node.
     pub fn set_present(&mut self, row: usize, is_present: bool) {
         if let Some(cluster) = self.cluster_mut() {
             cluster.set_present(row, is_present);
@@ -125,12 +125,12 @@ impl Snapshot<'_> {
         }
     }
 
-    /// Iterates over the tasks on a machine that would need another machine without it: all but daemons. This is unstable.
+    /// Iterates over the tasks on a machine that would need another machine without it: all but daemons.
     pub fn workload_on(&self, row: usize) -> impl Iterator<Item = TaskId> {
         self.tasks_on(row).iter().copied().filter(|&task| !self.cell.is_daemon(task))
     }
 
-    /// Returns the number of the tasks in [`Snapshot::workload_on`]. This is unstable.
+    /// Returns the number of the tasks in [`Snapshot::workload_on`].
     #[inline]
     #[must_use]
     pub fn workload_count(&self, row: usize) -> usize {
