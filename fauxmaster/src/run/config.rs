@@ -224,9 +224,6 @@ pub struct RunConfig {
     ///
     /// `policy`, `round-robin`, `fifo` and `largest-first` order the tasks within each priority, and start every task
     /// that fits. The other values are disciplines of the batch queue.
-    ///
-    /// `experiments replay` and `optimizer replay` accept a list such as fcfs,easy,fair-share, and compare each
-    /// discipline with the first.
     #[arg(long, value_parser = queues())]
     pub queue: Option<String>,
     /// Give the queue discipline actual run times, not requested ones.
@@ -412,7 +409,7 @@ pub struct RunConfig {
     /// according to --accounting, as if no task ever waited.
     ///
     /// For a job log, the replay scales the times between arrivals. For other traces, it removes or clones machines,
-    /// which requires --start empty. `experiments replay` accepts a list of loads.
+    /// which requires --start empty.
     #[arg(long, value_name = "LOAD", value_delimiter = ',')]
     pub offered_load: Vec<FactorArg>,
     /// Search for the fewest machines that can run the workload.
