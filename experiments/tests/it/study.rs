@@ -396,8 +396,7 @@ fn a_variable_with_the_name_of_an_option_sets_it_only_if_the_study_says_so() {
     let site = |racks: &str| {
         with_jobs(&format!(
             "options: {{ trace: gangs.csv, cluster: '4:cpu=2', gang-rack: required, start-delay: '${{racks}}s', {racks} }}
-vary: {{ racks: [1, 3] }}
-tables: [{{ name: times, metric: makespan_s, caption: 'At ${{racks}}.' }}]"
+vary: {{ racks: [1, 3] }}"
         ))
     };
     for unclear in ["", "racks: 2"] {
@@ -410,7 +409,17 @@ tables: [{{ name: times, metric: makespan_s, caption: 'At ${{racks}}.' }}]"
     }
     assert_eq!(makespans(&site("racks: '${racks}'")), ["101", "206"]);
 
-    let only_variable = site("racks: null");
-    assert_eq!(makespans(&only_variable), ["101", "103"]);
-    assert!(only_variable.read("out/index.html").contains("At 1, 3."));
+    let (_, complained) = site("racks: null").ends(2, "run study.yaml --out out");
+    assert!(complained.contains("whose machines name their racks"), "{complained}");
+}
+
+#[test]
+fn a_caption_shows_the_level_of_a_variable_with_the_name_of_an_option() {
+    let site = with_jobs(
+        "options: { trace: gangs.csv, cluster: '${usage}:cpu=2', usage: null }
+vary: { usage: [2, 4] }
+tables: [{ name: times, metric: makespan_s, caption: 'At ${usage}.' }]",
+    );
+    assert_eq!(makespans(&site), ["200", "100"]);
+    assert!(site.read("out/index.html").contains("At 2, 4."));
 }
