@@ -15,7 +15,6 @@ use numpy::{PyArray1, PyArray2};
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
-use replay::Options;
 use scheduler::Policy;
 
 use crate::agent::{Agent, Message, Past, Question, RESOURCE_COUNT, Spaces};
@@ -165,8 +164,8 @@ impl Episode {
 #[pyclass(frozen, module = "fauxmaster._native")]
 pub(crate) struct Replays {
     run: Run,
-    /// An episode takes the first work whose machines fit into the spaces. The machines of the last one do not depend on the jobs.
-    candidates: Arc<[Work]>,
+    /// Its machines do not depend on the jobs.
+    work: Arc<Work>,
     /// The time at which all episodes end, if the replay would otherwise go on until nothing runs.
     end_us: Option<u64>,
     /// Whether some jobs are held until others end.
@@ -184,86 +183,62 @@ fn row_count(work: &Work) -> usize {
 }
 
 impl Replays {
-    /// With `is_fixed`, all episodes have the same machines and the same end, so that their returns can be compared.
-    /// Otherwise an offered load chooses the machines in each episode, unless it needs more machines than the trace has.
-    fn read(run: Run, is_fixed: bool) -> anyhow::Result<Self> {
+    /// All episodes have the same machines and the same end, so that their returns can be compared.
+    fn read(run: Run) -> anyhow::Result<Self> {
         ensure!(
             run.fewest_machines.is_none(),
             "--fewest-machines takes many replays, and an episode is one"
         );
         ensure!(!run.is_recorded(), "the recorded schedule leaves nothing for an agent to decide");
         let mut work = run.read()?;
-        if is_fixed {
-            work.skip_measuring_load();
-        }
+        work.skip_measuring_load();
         let types = distinct(work.recording.cell.machines.iter().map(cell::Machine::machine_type));
-        let mut replays = Self {
-            run: run.clone(),
-            candidates: [work.clone()].into(),
-            end_us: None,
-            has_dependencies: !work.recording.dependencies.is_empty(),
-            machine_count: row_count(&work),
-            machine_types: types.into_iter().map(str::to_owned).collect(),
-        };
-        if !is_fixed && run.offered_load.is_empty() {
-            return Ok(replays);
-        }
+        let machine_types = types.into_iter().map(str::to_owned).collect();
 
         let mut prepared = work.clone();
         let best_fit =
             run.prepare(&mut prepared, run.options(Some(Policy::by_name("best-fit")?))?)?;
-        if is_fixed && run.drain {
-            // A drain ends when nothing runs, so an agent could end its episode early by placing nothing.
-            replays.end_us =
-                Some((prepared.try_replay(&best_fit, &mut (), false, None)?.end_s * 1e6) as u64);
-        }
-
-        let mut fixed = work.clone();
-        fixed.keep_machines_of(&prepared, run.seed);
-        Ok(if is_fixed || row_count(&prepared) > row_count(&work) {
-            Self { machine_count: row_count(&prepared), candidates: [fixed].into(), ..replays }
+        // A drain ends when nothing runs, so an agent could end its episode early by placing nothing.
+        let end_us = if run.drain {
+            Some((prepared.try_replay(&best_fit, &mut (), false, None)?.end_s * 1e6) as u64)
         } else {
-            Self { candidates: [work, fixed].into(), ..replays }
+            None
+        };
+
+        work.keep_machines_of(&prepared, run.seed);
+        Ok(Self {
+            run,
+            end_us,
+            has_dependencies: !work.recording.dependencies.is_empty(),
+            machine_count: row_count(&prepared),
+            machine_types,
+            work: Arc::new(work),
         })
     }
-}
-
-/// Draws the jobs of an episode.
-fn drawn(
-    candidates: &[Work],
-    run: &Run,
-    options: &Options,
-    machine_count: usize,
-) -> anyhow::Result<Work> {
-    for candidate in candidates {
-        let mut work = candidate.clone();
-        work.draw_jobs(run.seed);
-        run.prepare_for(&mut work, std::slice::from_ref(options))?;
-        if row_count(&work) <= machine_count {
-            return Ok(work);
-        }
-    }
-    anyhow::bail!(
-        "the options give this episode more than the {machine_count} machines of the action space"
-    )
 }
 
 #[pymethods]
 impl Replays {
     #[new]
-    fn new(py: Python<'_>, options: Vec<String>, is_fixed: bool) -> PyResult<Self> {
+    fn new(py: Python<'_>, options: Vec<String>) -> PyResult<Self> {
         let (run, _) = crate::replay::resolve(&options, true)?;
-        apart(py, &Arc::new(Meter::new(None)), move || Self::read(run, is_fixed))?.map_err(wrong)
+        apart(py, &Arc::new(Meter::new(None)), move || Self::read(run))?.map_err(wrong)
     }
 
     /// Begins to replay the jobs that a seed draws.
     fn begin(&self, seed: u64, ahead: usize) -> PyResult<Episode> {
         let run = self.run.with_seed(seed);
-        let candidates = Arc::clone(&self.candidates);
+        let work = Arc::clone(&self.work);
         let Self { machine_count, end_us, .. } = *self;
         Episode::begin(Spaces { machine_count, ahead }, true, move |policy, mut agent| {
             let options = run.options(Some(policy))?;
-            let mut work = drawn(&candidates, &run, &options, machine_count)?;
+            let mut work = Work::clone(&work);
+            work.draw_jobs(run.seed);
+            run.prepare_for(&mut work, std::slice::from_ref(&options))?;
+            ensure!(
+                row_count(&work) <= machine_count,
+                "the options give this episode more than the {machine_count} machines of the action space"
+            );
             if let Some(end_us) = end_us {
                 work.end_drain_at(end_us);
             }

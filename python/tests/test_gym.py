@@ -17,7 +17,7 @@ gymnasium = pytest.importorskip("gymnasium")
 
 from gymnasium.utils.env_checker import check_env  # noqa: E402
 
-from fauxmaster.gym import Observation, PackEnv, ReplayEnv  # noqa: E402  (needs gymnasium)
+from fauxmaster.gym import Observation, PackEnv, ReplayEnvV2  # noqa: E402  (needs gymnasium)
 
 Choose = Callable[[Observation], int]
 
@@ -32,26 +32,20 @@ def tightest(observation: Observation) -> int:
 
 
 def episode(
-    env: PackEnv | ReplayEnv, choose: Choose, seed: int | None = None
+    env: PackEnv | ReplayEnvV2, choose: Choose, seed: int | None = None
 ) -> tuple[float, dict[str, Any]]:
     """Play an episode, and return the sum of its rewards and the last info."""
     observation, _ = env.reset(seed=seed)
     total, is_over = 0.0, False
     while not is_over:
-        observation, reward, is_over, truncated, info = env.step(choose(observation))
-        assert not truncated
+        observation, reward, terminated, truncated, info = env.step(choose(observation))
+        is_over = terminated or truncated
         total += reward
     return total, info
 
 
 def test_gymnasium_accepts_the_environment() -> None:
-    env = gymnasium.make("fauxmaster/Pack-v0", cells=CELL, ahead=3)
-    check_env(env.unwrapped)
-    env.close()
-
-
-def test_gymnasium_accepts_the_environment_of_a_replay() -> None:
-    env = gymnasium.make("fauxmaster/Replay-v0", ahead=3, **HOURS)
+    env = gymnasium.make("fauxmaster/Pack-v1", cells=CELL, ahead=3)
     check_env(env.unwrapped)
     env.close()
 
@@ -62,10 +56,10 @@ def test_time_passes_in_a_replay() -> None:
 
     def reward(before: Observation, action: int, after: Observation, info: dict[str, Any]) -> float:
         hours.append(float(after["hour"][0]))
-        events.update(info.get("events", {}))
+        events.update(info["events"])
         return 1.0 if info["placed"] else 0.0
 
-    env = ReplayEnv(reward=reward, **HOURS)
+    env = ReplayEnvV2(reward=reward, **HOURS)
     total, info = episode(env, tightest, seed=1)
     bands = info["report"]["bands"]
     assert total >= sum(band["placed"] for band in bands) > 10
@@ -135,7 +129,7 @@ def episode_thread_count():
     return count
 
 
-@pytest.mark.parametrize("make", [lambda: PackEnv(CELL), lambda: ReplayEnv(**HOURS)])
+@pytest.mark.parametrize("make", [lambda: PackEnv(CELL), lambda: ReplayEnvV2(**HOURS)])
 def test_episodes_end_their_threads(make) -> None:
     gc.collect()
     env = make()
@@ -151,7 +145,7 @@ def test_episodes_end_their_threads(make) -> None:
 
 
 def test_many_at_once() -> None:
-    many = gymnasium.make_vec("fauxmaster/Pack-v0", num_envs=3, vectorization_mode="sync", cells=CELL)
+    many = gymnasium.make_vec("fauxmaster/Pack-v1", num_envs=3, vectorization_mode="sync", cells=CELL)
     seen, _ = many.reset(seed=[1, 1, 2])
     assert seen["free"].shape == (3, 20, 4)
     for _ in range(30):
@@ -168,10 +162,8 @@ def test_wrong_cells_are_named() -> None:
         PackEnv(CELL).step(0)
 
 
-@pytest.mark.parametrize(
-    ("name", "ends"), [("Replay-v0", (True, False)), ("Replay-v1", (False, True)), ("Pack-v1", (True, False))]
-)
-def test_only_v1_truncates_and_all_take_a_render_mode(name, ends):
+@pytest.mark.parametrize(("name", "ends"), [("Replay-v2", (False, True)), ("Pack-v1", (True, False))])
+def test_only_a_replay_truncates_and_both_take_a_render_mode(name, ends):
     options = (
         {"cells": "part:10:google-2011-t0"}
         if "Pack" in name
@@ -211,13 +203,13 @@ def waves(tmp_path):
 
 
 @pytest.mark.filterwarnings("error")
-def test_v2_passes_the_checker_without_a_warning_on_200_machines():
+def test_a_replay_passes_the_checker_without_a_warning_on_200_machines():
     env = gymnasium.make("fauxmaster/Replay-v2")
     check_env(env.unwrapped)
     assert env.action_space.n == 201
 
 
-def test_less_waiting_earns_more_in_v2_and_placing_nothing_earns_the_least(waves):
+def test_less_waiting_earns_more_and_placing_nothing_earns_the_least(waves):
     env = gymnasium.make("fauxmaster/Replay-v2", trace=waves, cluster="2:cpu=8")
     returns = []
     for choose in [tightest, emptiest, lambda seen: 2]:
@@ -230,21 +222,19 @@ def test_less_waiting_earns_more_in_v2_and_placing_nothing_earns_the_least(waves
     assert returns[0] > returns[1] > returns[2]
 
 
-@pytest.mark.parametrize("version", ["v1", "v2"])
 @pytest.mark.parametrize("load", [0.5, 1.0, 1.1, 2.0])
-def test_the_spaces_hold_the_machines_of_an_offered_load(version, load):
+def test_the_spaces_hold_the_machines_of_an_offered_load(load):
     env = gymnasium.make(
-        f"fauxmaster/Replay-{version}", start="empty", accounting="limits", offered_load=load, **HOURS
+        "fauxmaster/Replay-v2", start="empty", accounting="limits", offered_load=load, **HOURS
     )
     firsts = [env.reset(seed=seed)[0] for seed in range(4)]
     assert all(seen in env.observation_space for seen in firsts)
     if load == 0.5:
         assert env.action_space.n > 21
-    if version == "v2":
-        assert all((seen["capacity"] == firsts[0]["capacity"]).all() for seen in firsts)
+    assert all((seen["capacity"] == firsts[0]["capacity"]).all() for seen in firsts)
 
 
-def test_v2_shows_the_type_of_each_machine(waves):
+def test_a_replay_shows_the_type_of_each_machine(waves):
     cluster = ["1:cpu=8,gpu=1,type=V100", "2:cpu=8,gpu=2,type=A100"]
     env = gymnasium.make("fauxmaster/Replay-v2", trace=waves, cluster=cluster).unwrapped
     seen, _ = env.reset(seed=1)
@@ -260,7 +250,7 @@ def test_an_agent_cannot_end_a_draining_episode_early(tmp_path):
     assert idle_report["end_s"] == report["end_s"] == pytest.approx(6000, abs=20)
 
 
-def test_v2_keeps_a_given_cluster_and_warns_of_held_jobs(tmp_path):
+def test_a_replay_keeps_a_given_cluster_and_warns_of_held_jobs(tmp_path):
     assert gymnasium.make("fauxmaster/Replay-v2", cluster="20:cpu=96,ram=512Gi,gpu=8").action_space.n == 21
     (tmp_path / "jobs.csv").write_text("id,submit,duration,cpu,after\na,0,600,4,\nb,0,600,4,a\n")
     with pytest.warns(UserWarning, match="starving"):

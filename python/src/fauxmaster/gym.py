@@ -1,8 +1,9 @@
 """Cells as environments for reinforcement learning, in gymnasium's form.
 
-An agent chooses a machine for one task at a time. `PackEnv` offers all tasks of a snapshot, and `ReplayEnv`
-offers tasks as they arrive. Like any other policy, the agent sees where a task may run, and a placement that
-does not fit is refused. To train an agent, start with `ReplayEnvV2`, whose reward depends on the placements.
+An agent chooses a machine for one task at a time. `PackEnv` offers all tasks of a snapshot, and
+`ReplayEnvV2` offers tasks as they arrive. Like any other policy, the agent sees where a task may run, and a
+placement that does not fit is refused. To train an agent, start with `ReplayEnvV2`, whose reward depends on
+the placements.
 
     import fauxmaster.gym
     env = fauxmaster.gym.PackEnv("part:200:google-2011-t0")
@@ -21,7 +22,6 @@ environments in separate processes.
 from __future__ import annotations
 
 import json
-from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -39,10 +39,10 @@ try:
 except ImportError as error:
     raise ImportError("fauxmaster.gym needs gymnasium: pip install gymnasium") from error
 
-__all__ = ["Observation", "PackEnv", "ReplayEnv", "ReplayEnvV2", "Reward", "less_waiting", "placed"]
+__all__ = ["Observation", "PackEnv", "ReplayEnvV2", "Reward", "less_waiting", "placed"]
 
 Observation = dict[str, np.ndarray]
-"""What an agent sees; `PackEnv` and `ReplayEnv` describe the keys."""
+"""What an agent sees; `PackEnv` and `ReplayEnvV2` describe the keys."""
 
 Reward = Callable[[Observation, int, Observation, dict[str, Any]], float]
 """Called as `reward(before, action, after, info)` once the action has been carried out."""
@@ -73,7 +73,6 @@ class _Env(gymnasium.Env):
     """An environment in which an agent gives tasks their machines."""
 
     metadata = {"render_modes": []}  # noqa: RUF012  (gymnasium wants it so)
-    _truncates = False
 
     def __init__(
         self, machine_count: int, reward: Reward, ahead: int, **spaces: gymnasium.Space[Any]
@@ -101,6 +100,10 @@ class _Env(gymnasium.Env):
 
     def _complete(self, step: _native.Step, seen: Observation, info: dict[str, Any]) -> None:
         """Add what only this kind of environment has to an observation and its info."""
+
+    def _is_truncated(self, report: dict[str, Any]) -> bool:
+        """Return whether an episode has ended only because its time is over."""
+        return False
 
     def reset(
         self, *, seed: int | None = None, options: dict[str, Any] | None = None
@@ -141,9 +144,7 @@ class _Env(gymnasium.Env):
         self._complete(step, after, info)
 
         is_over = "report" in info
-        is_cut = (
-            is_over and self._truncates and any(info["report"]["tasks"][it] for it in ("running", "waiting"))
-        )
+        is_cut = is_over and self._is_truncated(info["report"])
         self._mask = after["mask"]
         return after, float(self._reward(before, action, after, info)), is_over and not is_cut, is_cut, info
 
@@ -203,57 +204,12 @@ class PackEnv(_Env):
         return _native.Episode.of_packing(cell._native, options, self._machine_count, self._ahead)
 
 
-class ReplayEnv(_Env):
-    """Places the tasks of a replay while time passes; an episode ends with the recording.
+class ReplayEnvV2(_Env):
+    """`Replay-v2`: places the tasks of a replay while time passes, and less waiting earns more.
 
     Each episode resamples the trace's jobs, keeping the number of arrivals. A waiting task is offered again
-    whenever room may have become free.
-
-    Arguments:
-        trace: As in `fauxmaster.replay`. `part:200:google-2011-4h` is a small one; another
-            `part:200,seed=S:...` has other machines.
-        reward: Called as `reward(before, action, after, info)`.
-        ahead: Number of tasks that the agent sees behind the one that it places.
-        render_mode: Passed on by `gymnasium.make`. Nothing is rendered, so it has to be `None`.
-        truncates: Whether an end with tasks left is `truncated` and not `terminated`, as in `Replay-v1`.
-        options: Keywords of `fauxmaster.replay`, such as `until`, `load` and `machines_fail`.
-
-    An observation has the arrays of `PackEnv`, and `hour`, the time on the trace's clock. `info["events"]`
-    counts what has happened to tasks since the last decision, by the values of `fauxmaster.Events.kind`, such
-    as "evict". After the last decision, `info["report"]` has the sums instead.
-
-    """
-
-    _is_fixed = False
-
-    def __init__(
-        self,
-        trace: str = "part:200:google-2011-4h",
-        *,
-        reward: Reward = placed,
-        ahead: int = 15,
-        render_mode: str | None = None,
-        truncates: bool = False,
-        **options: Any,
-    ) -> None:
-        _refuse_rendering(render_mode)
-        arguments = written(trace=trace, **options)
-        with named_in_python(arguments=arguments):
-            self._replays = _native.Replays(arguments, self._is_fixed)
-        self._truncates = truncates
-        hour = gymnasium.spaces.Box(0, _HOURS_MAX, (1,), np.float32)
-        super().__init__(self._replays.machine_count, reward, ahead, hour=hour)
-
-    def _episode(self, seed: int) -> _native.Episode:
-        return self._replays.begin(seed, self._ahead)
-
-    def _complete(self, step: _native.Step, seen: Observation, info: dict[str, Any]) -> None:
-        if step.report is None:
-            info["events"] = Counter(step.events)
-
-
-class ReplayEnvV2(ReplayEnv):
-    """`Replay-v2`: like `ReplayEnv`, but less waiting earns more, and the default cell is busy.
+    whenever room may have become free. An episode ends with the recording, and is `truncated` if tasks are
+    left by then.
 
     The return of an episode is minus the machine-hours that tasks have waited after the warm-up, whether or
     not they ever start. A task counts as its share of an average machine, averaged over those of CPU, RAM and
@@ -267,13 +223,14 @@ class ReplayEnvV2(ReplayEnv):
         render_mode: Passed on by `gymnasium.make`. Nothing is rendered, so it has to be `None`.
         options: Keywords of `fauxmaster.replay`, such as `cluster`, `until` and `offered_load`.
 
-    An observation also has `type`, the position of each machine's type, such as its GPU model, in the list
-    `machine_types`. `info["waited"]` has the `machine_hours`, `task_hours`, `core_hours`, `gib_hours` and
-    `gpu_hours` that tasks have waited since the last step. `info["events"]` is a plain dictionary.
+    An observation has the arrays of `PackEnv`, and two more. `hour` is the time on the trace's clock. `type`
+    is the position of each machine's type, such as its GPU model, in the list `machine_types`.
+
+    `info["waited"]` has the `machine_hours`, `task_hours`, `core_hours`, `gib_hours` and `gpu_hours` that
+    tasks have waited since the last step. `info["events"]` counts what has happened to tasks in that time, by
+    the values of `fauxmaster.Events.kind`, such as "evict".
 
     """
-
-    _is_fixed = True
 
     def __init__(
         self,
@@ -284,6 +241,7 @@ class ReplayEnvV2(ReplayEnv):
         render_mode: str | None = None,
         **options: Any,
     ) -> None:
+        _refuse_rendering(render_mode)
         if "policy" in options:
             raise TypeError("the agent takes the place of the policy, so there is no option policy")
         if options.get("scale") or options.get("auto_limits"):
@@ -293,7 +251,9 @@ class ReplayEnvV2(ReplayEnv):
             options = _BUSY_CELL | ({"offered_load": None} if "cluster" in options else {}) | options
         else:
             options["trace"] = named(trace, columns=options.pop("columns", None))
-        super().__init__(reward=reward, ahead=ahead, render_mode=render_mode, truncates=True, **options)
+        arguments = written(**options)
+        with named_in_python(arguments=arguments):
+            self._replays = _native.Replays(arguments)
         if self._replays.has_dependencies and reward is less_waiting:
             warn(
                 "a job that is held for another job does not count as waiting, so an agent can earn more by "
@@ -301,12 +261,19 @@ class ReplayEnvV2(ReplayEnv):
             )
 
         self.machine_types: list[str] = self._replays.machine_types
-        self._types = np.zeros(self._machine_count, np.int64)
+        machine_count = self._replays.machine_count
+        self._types = np.zeros(machine_count, np.int64)
         self._waited_before_first_step: dict[str, float] = {}
         self._machines_per_unit = [0.0] * 3
-        assert isinstance(self.observation_space, gymnasium.spaces.Dict)
-        types = gymnasium.spaces.MultiDiscrete([len(self.machine_types)] * self._machine_count)
-        self.observation_space = gymnasium.spaces.Dict({**self.observation_space.spaces, "type": types})
+        hour = gymnasium.spaces.Box(0, _HOURS_MAX, (1,), np.float32)
+        types = gymnasium.spaces.MultiDiscrete([len(self.machine_types)] * machine_count)
+        super().__init__(machine_count, reward, ahead, hour=hour, type=types)
+
+    def _episode(self, seed: int) -> _native.Episode:
+        return self._replays.begin(seed, self._ahead)
+
+    def _is_truncated(self, report: dict[str, Any]) -> bool:
+        return any(report["tasks"][state] for state in ("running", "waiting"))
 
     def _complete(self, step: _native.Step, seen: Observation, info: dict[str, Any]) -> None:
         if names := step.machine_types:
@@ -358,8 +325,5 @@ def _last(before: Observation, row: int | None) -> Observation:
     return last
 
 
-gymnasium.register("fauxmaster/Pack-v0", entry_point="fauxmaster.gym:PackEnv")
-gymnasium.register("fauxmaster/Replay-v0", entry_point="fauxmaster.gym:ReplayEnv")
 gymnasium.register("fauxmaster/Pack-v1", entry_point="fauxmaster.gym:PackEnv")
-gymnasium.register("fauxmaster/Replay-v1", entry_point="fauxmaster.gym:ReplayEnv", kwargs={"truncates": True})
 gymnasium.register("fauxmaster/Replay-v2", entry_point="fauxmaster.gym:ReplayEnvV2")
