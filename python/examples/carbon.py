@@ -27,7 +27,6 @@ class Defer(fm.Policy):
 
 
 study = fm.study(
-    version=2,
     run="replay",
     options={
         "trace": jobs,

@@ -29,7 +29,6 @@ def missed_deadlines_share(replay):
 
 
 study = fm.study(
-    version=2,
     run="replay",
     options={"trace": jobs, "cluster": "2:cpu=4"},
     vary={"policy": ["shape-fit-2", EarliestDeadline]},

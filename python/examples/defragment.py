@@ -34,7 +34,6 @@ class Defragment(fm.Policy):
 
 
 STUDY = {
-    "version": 2,
     "options": {
         "trace": "part:200:google-2011-4h",
         "start": "empty",

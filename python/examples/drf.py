@@ -31,7 +31,6 @@ def amounts(of):
 
 
 STUDY = {
-    "version": 2,
     "options": {"trace": "swf:examples/table/jobs.swf", "drain": True, "warm-up": "0s"},
     "vary": {"system": {"fcfs": {"policy": "borg-hybrid", "queue": "fcfs"}, "Drf": {"policy": Drf}}},
     "metrics": ["wait_s.mean", "fairness"],

@@ -15,7 +15,6 @@ class Easy(fm.Policy):
 
 
 STUDY = {
-    "version": 2,
     "options": {"trace": "swf:examples/table/jobs.swf", "drain": True, "warm-up": "0s"},
     "vary": {"system": {"fcfs": {"policy": "borg-hybrid", "queue": "fcfs"}, "Easy": {"policy": Easy}}},
     "metrics": ["wait_s.mean", "bounded_slowdown.mean"],

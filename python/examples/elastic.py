@@ -39,7 +39,6 @@ class OldestFirst(Elastic):
 
 
 STUDY = {
-    "version": 2,
     "options": {
         "trace": "examples/speeds/jobs.csv",
         "speeds": "examples/speeds/speeds.csv",

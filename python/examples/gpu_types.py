@@ -33,7 +33,6 @@ class Aware(Blind):
 
 
 STUDY = {
-    "version": 2,
     "options": {
         "trace": "examples/speeds/jobs.csv",
         "speeds": "examples/speeds/speeds.csv",

@@ -13,7 +13,6 @@ class LeastLostWork(fm.Policy):
 
 
 STUDY = {
-    "version": 2,
     "options": {
         "trace": "part:200:google-2011-4h",
         "start": "empty",

@@ -28,7 +28,6 @@ class NSigma(fm.Policy):
 
 
 STUDY = {
-    "version": 2,
     "options": {
         "cluster": "2:cpu=32,ram=1Ti",
         "columns": "ram=mem_capacity:KiB",

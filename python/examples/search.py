@@ -27,7 +27,7 @@ def blend(weight):
 def objective(weight, cases, out):
     # The quick version keeps this example short; a paper needs the full one.
     small = {"quick": True, "seeds": 1, "scores_only": True, "no_why": True}
-    card = fm.benchmark(blend(weight), suite="v3", against=[], cases=cases, out=out, **small)
+    card = fm.benchmark(blend(weight), against=[], cases=cases, out=out, **small)
     return card.over_bound
 
 

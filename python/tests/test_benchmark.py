@@ -60,8 +60,8 @@ def test_a_compaction_takes_a_share_of_each_resource():
     assert "1% of each resource" in compaction.summary() and compaction.report["jobs_softened"] == 0
 
 
-def test_version_2_also_measures_the_harm_of_a_function(tmp_path):
-    card = fm.benchmark(emptiest, suite="v2", cases=["gpu", "daily-fixed-ratio"], out=tmp_path, **SMALL)
+def test_the_benchmark_also_measures_the_harm_of_a_function(tmp_path):
+    card = fm.benchmark(emptiest, cases=["gpu", "daily-fixed-ratio"], out=tmp_path, **SMALL)
     spreading, packing = card.safety["cpu_unserved"].to_pylist()
     assert spreading < packing and card.worst > 0
     assert "▶ emptiest" in card.summary() and "▶ best-fit" not in card.summary()
@@ -75,7 +75,7 @@ class Starving(fm.Policy):
 
 
 def test_starving_the_free_band_loses_the_priority_question(tmp_path):
-    card = fm.benchmark(Starving, suite="v3", cases=["training"], out=tmp_path, no_why=True, **SMALL)
+    card = fm.benchmark(Starving, cases=["training"], out=tmp_path, no_why=True, **SMALL)
     rows = [row for row in card.priorities.to_pylist() if row["recovery"] == "checkpoints"]
     delay = {(row["policy"], row["band"]): row["delay_share"] for row in rows}
     assert delay["Starving", "free"] == 1 and delay["Starving", "all"] > 2 * delay["best-fit", "all"]
@@ -93,7 +93,7 @@ class OnlyForProduction(fm.Policy):
 
 def test_a_policy_that_preempts_only_for_production_cannot_win(tmp_path):
     options = {**SMALL, "seeds": 2, "no_why": True}
-    card = fm.benchmark(OnlyForProduction, suite="v3", cases=["training"], out=tmp_path, **options)
+    card = fm.benchmark(OnlyForProduction, cases=["training"], out=tmp_path, **options)
     barred = next(line for line in card.summary().splitlines() if "too much batch delay" in line)
     assert "OnlyForProduction (training)" in barred
 
@@ -113,7 +113,7 @@ NO_NEW_PRODUCTION = """
 def test_refusing_the_few_production_tasks_that_arrive_in_googles_cell_cannot_win(project):
     project.write({"mine.py": NO_NEW_PRODUCTION})
     entrant = "mine.py:Closed --preemption kubernetes"
-    options = "--suite v3 --quick --brief --no-why --scores-only --cases google-priorities --seeds 3"
+    options = "--quick --brief --no-why --scores-only --cases google-priorities --seeds 3"
     said = command(f"experiments benchmark {options} --policies '{entrant},shape-fit-2' --out out").stdout
     assert f"they leave production tasks waiting: {entrant} (google-priorities)" in said
     assert f"does not show preemption alone: {entrant}." in said

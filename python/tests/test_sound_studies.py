@@ -1,4 +1,4 @@
-"""Version 2, workloads from a function, and the extension of a folder with code."""
+"""Workloads from a function, and the extension of a folder with code."""
 
 import shutil
 import subprocess
@@ -21,7 +21,7 @@ class Mine(fm.Policy):
 def longest_s(replay):
     return max(replay.jobs["waiting_time"].to_pylist())
 
-fm.study(version=2, run="replay", options={"trace": "jobs.csv", "cluster": "1:cpu=4"}, seeds=1, out="out",
+fm.study(run="replay", options={"trace": "jobs.csv", "cluster": "1:cpu=4"}, seeds=1, out="out",
          vary={"policy": ["best-fit", Mine]}, metrics=["wait_s.mean", longest_s], with_inputs=True)
 """
 HELPERS = """
@@ -38,7 +38,6 @@ def jobs(seed):
 
 def run(tmp_path, trace, **fields):
     return fm.study(
-        version=2,
         run="replay",
         options={"trace": trace, "cluster": "1:cpu=4", "pass-every": "0s"},
         vary={"queue": ["fcfs", "sjf"]},

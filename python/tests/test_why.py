@@ -44,7 +44,7 @@ def benchmark(project):
     }
     project.write({"jobs.csv": f"id,submit,duration,cpu,gpu\n{small}large,100,600,2,8\n"})
 
-    def run(policy, fields=(), **options):
+    def run(policy, **options):
         suite = {
             "title": "T",
             "version": 1,
@@ -53,7 +53,7 @@ def benchmark(project):
             "policies": ["best-fit"],
             "cases": cases,
         }
-        project.write({"suite.yaml": json.dumps(suite | dict(fields))})
+        project.write({"suite.yaml": json.dumps(suite)})
         return fm.benchmark(
             policy, against=["best-fit"], suite="suite.yaml", out="out", **{"with_inputs": True} | options
         )
@@ -134,9 +134,8 @@ def test_a_policy_that_does_not_repeat_its_run_gets_a_warning():
     assert "Warning: a repeated run gave other results" in study(Erratic).why().summary()
 
 
-@pytest.mark.parametrize("fields", [{}, {"statistics": "paired"}])
-def test_each_lost_case_of_a_benchmark_has_a_page_on_the_machines_of_the_winner(benchmark, fields):
-    card = benchmark(spread, fields)
+def test_each_lost_case_of_a_benchmark_has_a_page_on_the_machines_of_the_winner(benchmark):
+    card = benchmark(spread)
     assert sorted(set(card.runs["machines"].to_pylist())) == [2, 7]
     written = pages()
     assert len(written) == 2 and all(str(page) in card.summary() for page in written)
