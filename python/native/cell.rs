@@ -1,13 +1,11 @@
 //! A cell that was read, with its machines and tasks as columns.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use cell::{Host, JobKind, TaskState};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use traces::{ReadOptions, Trace};
-use user_files::Protection;
 use warnings::Spelling;
 
 use crate::options::wrong;
@@ -21,26 +19,14 @@ pub(crate) struct Cell {
     /// Anomalies found in the trace, one line per kind; empty for a bundled trace.
     #[pyo3(get)]
     notes: Vec<String>,
-    /// The files from which the cell was read.
-    inputs: Vec<PathBuf>,
 }
 
 impl Cell {
     pub(crate) fn load(py: Python<'_>, source: &str, lenient: bool) -> PyResult<Self> {
-        let protection = Protection::begin();
         let load = || fauxmaster::work::load_extended(source, ReadOptions { lenient });
         let extended = py.detach(load).map_err(wrong)?;
         let notes = fauxmaster::notes::spelled(&extended, Spelling::Python);
-        Ok(Self { trace: Arc::new(extended.trace), notes, inputs: protection.paths() })
-    }
-
-    /// Begins a call that has this cell among its inputs.
-    pub(crate) fn protect_inputs(&self) -> Protection {
-        let protection = Protection::begin();
-        for path in &self.inputs {
-            user_files::note_input(path);
-        }
-        protection
+        Ok(Self { trace: Arc::new(extended.trace), notes })
     }
 }
 

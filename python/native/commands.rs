@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use experiments::fidelity::play::Served;
 use experiments::program::interpreter::set_interpreter;
-use experiments::study::{Host, WithPolicy, is_study};
+use experiments::study::WithPolicy;
 use fauxmaster::measure::Measured;
 use fauxmaster::policy_files::{Loader, Recoverable, set_loader};
 use pyo3::prelude::*;
@@ -107,18 +107,9 @@ impl Loader for Files {
 
 impl experiments::program::interpreter::Interpreter for Embedded {
     fn restore(&self, path: &Path) -> anyhow::Result<()> {
-        let is_report = path.is_dir() && !is_study(path);
         in_python(|py| {
             self.replace(py.import(MODULE)?.call_method1("restore", (path,))?.extract()?)
-        })?;
-
-        // The report of `fauxmaster.compare` finds its policies by their names.
-        for name in
-            self.own_policies().iter().filter(|_| is_report).flat_map(|own| own.policies.keys())
-        {
-            scheduler::own::add_policy(in_python(|py| hand_out(py, &self.make(py, name)?, None))?)?;
-        }
-        Ok(())
+        })
     }
 
     #[cfg(target_os = "linux")]

@@ -151,16 +151,8 @@ impl Function {
 
     /// Runs work that asks the function. The error is the function's own, if it failed.
     pub(crate) fn run<T>(&self, work: impl FnOnce() -> T) -> PyResult<T> {
-        Self::run_all(std::slice::from_ref(&self), work)
-    }
-
-    /// Does the same with work that asks several functions.
-    pub(crate) fn run_all<T>(
-        all: &[impl Deref<Target = Self>],
-        work: impl FnOnce() -> T,
-    ) -> PyResult<T> {
         with_thread_state(|| catch_unwind(AssertUnwindSafe(work)))
-            .map_err(|thrown| Self::failure_among(all, thrown))
+            .map_err(|thrown| Self::failure_among(&[self], thrown))
     }
 
     /// Returns the error with which one of these functions has ended some work. Any other panic goes on.

@@ -5,7 +5,7 @@
 //! for each call of a user's function.
 //!
 //! - `cell`: a cell that was read.
-//! - `pack`, `compact`, `replay`, `compare`, `study`, `fidelity`, `serve` and `extender`: what the functions of the package do.
+//! - `pack`, `compact`, `replay`, `study`, `fidelity`, `serve` and `extender`: what the functions of the package do.
 //! - `commands`: the programs `fauxmaster` and `experiments`.
 //! - `episode`, `agent` and `mailbox`: the environments of `fauxmaster.gym`.
 //! - `records`: the jobs, tasks and events of a replay.
@@ -26,7 +26,6 @@ mod class_check;
 mod columns;
 mod commands;
 mod compact;
-mod compare;
 mod episode;
 mod extender;
 mod extra;
@@ -84,16 +83,15 @@ mod _native {
     use crate::serve::serve;
     #[pymodule_export]
     use crate::study::{
-        study_benchmark, study_gather, study_run, study_verify, study_why, study_work,
+        check_stored_report, study_benchmark, study_gather, study_run, study_verify, study_why,
+        study_work,
     };
     #[pymodule_export]
     use crate::task::{Queue, Task};
 
-    use std::num::NonZeroUsize;
     use std::path::PathBuf;
 
     use crate::compact::Compacted;
-    use crate::compare::Compared;
     use crate::pack::Packed;
     use crate::policy::Wish;
     use crate::replay::Replayed;
@@ -133,7 +131,6 @@ mod _native {
         options: Vec<String>,
         show: Option<Py<PyAny>>,
     ) -> PyResult<Packed> {
-        let _protection = cell.protect_inputs();
         crate::pack::pack(py, &cell.trace, &policy, options, show)
     }
 
@@ -146,7 +143,6 @@ mod _native {
         options: Vec<String>,
         show: Option<Py<PyAny>>,
     ) -> PyResult<Compacted> {
-        let _protection = cell.protect_inputs();
         crate::compact::compact(py, &cell.trace, &policy, options, show)
     }
 
@@ -170,32 +166,5 @@ mod _native {
     ) -> PyResult<Replayed> {
         let _protection = user_files::Protection::begin();
         crate::replay::replay(py, &policy, options, show)
-    }
-
-    /// Compares policies and writes a report.
-    #[pyfunction]
-    fn compare(
-        py: Python<'_>,
-        cell: &Cell,
-        policies: Vec<Wish>,
-        options: Vec<String>,
-        own_policies: Option<&str>,
-        show: Option<Py<PyAny>>,
-    ) -> PyResult<Compared> {
-        let _protection = cell.protect_inputs();
-        crate::compare::compare(py, &cell.trace, &policies, &options, own_policies, show)
-    }
-
-    /// Runs a comparison again, and returns what came out for each file.
-    #[pyfunction]
-    fn verify(
-        py: Python<'_>,
-        folder: PathBuf,
-        policies: Vec<Wish>,
-        threads: Option<NonZeroUsize>,
-        show: Option<Py<PyAny>>,
-        note: Py<PyAny>,
-    ) -> PyResult<Vec<crate::compare::Check>> {
-        crate::compare::check(py, folder, &policies, threads, show, note)
     }
 }

@@ -11,12 +11,12 @@ use experiments::run::Progress;
 use experiments::study::code::{Call, Code};
 use experiments::study::why::{WhyArgs, why};
 use experiments::study::{self, BenchmarkArgs, Bundle, Host, Source, StudyArgs, WithPolicy};
+use experiments::verify::Outcome;
 use fauxmaster::measure::Measured;
 use pyo3::prelude::*;
 
 use crate::apart::apart;
 use crate::commands::in_python;
-use crate::compare::Check;
 use crate::meter::Meter;
 use crate::now::Clock;
 use crate::options::{read, wrong};
@@ -347,6 +347,33 @@ pub(crate) fn study_gather(
     hosted(py, host, show, move |host| study::gather(&folder, waits, host))
 }
 
+/// A file or a run that a verification has checked.
+#[derive(serde::Serialize)]
+struct Check {
+    name: String,
+    /// The outcome in words.
+    outcome: String,
+    passes: bool,
+}
+
+fn checks(outcomes: Vec<(String, Outcome)>) -> Vec<Check> {
+    outcomes
+        .into_iter()
+        .map(|(name, outcome)| Check {
+            name,
+            outcome: outcome.to_string(),
+            passes: outcome.holds(),
+        })
+        .collect()
+}
+
+/// Compares the files of a report that is no study with its manifest, and returns what came out for each.
+#[pyfunction]
+pub(crate) fn check_stored_report(py: Python<'_>, folder: PathBuf) -> PyResult<String> {
+    let outcomes = py.detach(|| experiments::stored::check(&folder)).map_err(wrong)?;
+    serde_json::to_string(&checks(outcomes)).map_err(wrong)
+}
+
 /// Repeats the runs of a study, and returns what came out for each file.
 #[pyfunction]
 pub(crate) fn study_verify(
@@ -357,10 +384,7 @@ pub(crate) fn study_verify(
     host: Interpreter,
     show: Option<Py<PyAny>>,
 ) -> PyResult<String> {
-    hosted(py, host, show, move |host| {
-        let found = study::verify(&folder, sample, threads, host)?;
-        Ok(found.into_iter().map(Check::from).collect::<Vec<_>>())
-    })
+    hosted(py, host, show, move |host| study::verify(&folder, sample, threads, host).map(checks))
 }
 
 /// Explains why a policy loses a case.

@@ -83,23 +83,11 @@ def test_hooks_the_clock_and_extra_columns_reach_a_named_policy(project):
     [
         f"fauxmaster compact --trace {CELL} --trials 2 --policy=mine.py:balanced",
         f"fauxmaster replay {JOBS} --fewest-machines 1% --policy mine.py:balanced",
-        f"experiments compare --trace {CELL} --trials 2 --policies best-fit,mine.py:balanced --out out",
-        f"experiments replay {JOBS} --seeds 1 --explore --policies mine.py:late,mine.py:balanced --out out",
-        "experiments gpu --trace openb:nodes.csv,pods.csv --policies fgd,mine.py:balanced --out out",
     ],
 )
 def test_each_kind_of_command_takes_a_named_policy(project, line):
     project.write({"mine.py": SCORES})
-    project.write(
-        {
-            "nodes.csv": "sn,cpu_milli,memory_mib,gpu,model\nn,8000,8192,2,T4\n",
-            "pods.csv": "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1000,1024,1,500\n",
-        }
-    )
     assert "mine.py:balanced" in command(line).stdout
-    if "--out" in line:
-        done = command("experiments verify out")
-        assert "all the same" in done.stdout and "will run the Python code" in done.stderr
 
 
 def test_no_state_passes_from_one_replay_to_the_next(project):
@@ -107,6 +95,7 @@ def test_no_state_passes_from_one_replay_to_the_next(project):
         {
             "mine.py": """
         times = [0]
+        print("loaded")
 
         def score(task, machines, now):
             assert now.seconds >= times[-1], "an earlier replay has left its time behind"
@@ -115,10 +104,9 @@ def test_no_state_passes_from_one_replay_to_the_next(project):
     """
         }
     )
-    done = command(
-        f"experiments replay {JOBS} --seeds 0 --queue fcfs,easy --policies mine.py:score --out out --json"
-    )
-    assert len(json.loads(done.stdout)["rows"]) == 2
+    project.write({"jobs.csv": "submit,duration,cpu\n0,900,4\n50,900,4\n100,900,4\n"})
+    search = "fauxmaster replay --trace jobs.csv --cluster 8:cpu=4 --fewest-machines 1%"
+    assert command(f"{search} --policy mine.py:score").stdout.count("loaded") > 1
 
 
 def test_a_study_file_tracks_stores_and_verifies_named_policies(project):
@@ -168,10 +156,6 @@ def test_other_processes_run_a_named_policy(project):
         (f"fauxmaster replay {JOBS} --policy mine.py:broken", 'File "mine.py", line 9, in broken'),
         (f"fauxmaster compact --trace {CELL} --policy mine.py:broken", 'File "mine.py", line 9, in broken'),
         (f"fauxmaster replay {JOBS} --policy mine.py:balanced --checkpoint state", "cannot save the state"),
-        (
-            f"experiments replay {JOBS} --policies mine.py:balanced --print-commands --out out",
-            "other processes",
-        ),
         ("experiments benchmark --quick --policies mine.py:balance --out out", "defines no policy `balance`"),
     ],
 )
@@ -186,8 +170,12 @@ def test_two_helper_modules_of_one_name_are_refused(project):
     project.write(
         {"a/mine.py": policy, "a/helper.py": "SIGN = 1", "b/mine.py": policy, "b/helper.py": "SIGN = -1"}
     )
-    done = command(f"experiments replay {JOBS} --policies a/mine.py:Mine,b/mine.py:Mine --out out", status=2)
-    assert "would both be the module helper" in done.stderr
+    project.write(
+        {"study.json": json.dumps(STUDY | {"vary": {"policy": ["a/mine.py:Mine", "b/mine.py:Mine"]}})}
+    )
+    assert (
+        "would both be the module helper" in command("experiments run study.json --out out", status=2).stderr
+    )
 
 
 def test_an_edit_to_a_helper_counts_within_one_process(project):
@@ -245,18 +233,3 @@ def test_no_output_replaces_what_a_policy_reads(project, output):
     done = command(f"fauxmaster replay {JOBS} --policy mine.py:Mine --metrics ./{output}", status=2)
     assert f"would replace the input `{output}`" in done.stderr
     assert Path(output).read_bytes() == before
-
-
-def test_a_report_does_not_replace_the_file_of_a_loaded_cell(project):
-    text = """
-        machines: [{ name: m, count: 2, cpu: 4, ram: 8GiB }]
-        jobs: [{ name: web, user: ann, priority: 200, count: 2, limit: { cpu: 1, ram: 1GiB } }]
-    """
-    project.write({"cell.yaml": text, "out/manifest.json": "{}", "out/results.json": text})
-    with pytest.raises(ValueError, match="would replace the input"):
-        fm.compare(fm.load("cell:out/results.json"), "best-fit", out="out", trials=1)
-    assert Path("out/results.json").read_text() == Path("cell.yaml").read_text()
-
-    # To the next call, the file is an earlier output.
-    fm.compare("cell:cell.yaml", "best-fit", out="out", trials=1)
-    assert json.loads(Path("out/results.json").read_text())["trace"]["source"] == "cell:cell.yaml"

@@ -299,22 +299,16 @@ def test_a_benchmark_notices_a_changed_file_too(project):
     assert [reused(1), reused(1), reused(-1)] == [0, 2, 1]
 
 
-@pytest.mark.filterwarnings("ignore:.*own copies of helper.SIGNS")
-@pytest.mark.parametrize(
-    ("empty", "collect"),
-    [("[]", "SEEN.append(1)"), ("{}", "SEEN[1] = SEEN.get(1, 0)"), ("0", "global SEEN; SEEN += 1")],
-)
-def test_collected_results_reach_the_script_while_other_state_stays_private(project, empty, collect):
+@pytest.mark.filterwarnings("ignore:.*own copy of helper.SIGNS")
+def test_no_state_of_a_module_passes_between_runs_or_to_the_script(project):
     project.write(
         {
             "sign.txt": "-1",
-            "helper.py": f"""
+            "helper.py": """
         import pathlib
-        SEEN = {empty}
         SIGNS = [int(pathlib.Path("sign.txt").read_text())]
 
         def sign():
-            {collect}
             return SIGNS.pop() if SIGNS else 1
     """,
         }
@@ -322,15 +316,15 @@ def test_collected_results_reach_the_script_while_other_state_stays_private(proj
     policy = project.policy("import helper", "helper.sign()")
     study = project.study(policy, seeds=2, with_inputs=True)
     assert last_value(study) == LONG_FIRST
-    assert sys.modules["helper"].SEEN and sys.modules["helper"].SIGNS == [-1]
+    assert sys.modules["helper"].SIGNS == [-1]
     in_new_process = project.policy("import helper", "helper.sign()")
     assert project.study(in_new_process, seeds=2, with_inputs=True).reused_count == 4
     (project.folder / "sign.txt").unlink()
     assert fm.verify("out")
 
 
-@pytest.mark.filterwarnings("ignore:.*differs from a fresh import")
-def test_a_variable_that_only_looks_write_only_keeps_its_aliases_and_stays_in_the_key(project):
+@pytest.mark.filterwarnings("ignore:.*differs from a fresh import", "ignore:.*own copy of helper.BUFFER")
+def test_the_arrays_of_a_module_keep_their_aliases_and_are_in_the_key(project):
     project.write(
         {
             "helper.py": """

@@ -24,7 +24,6 @@ from importlib.metadata import version as _version
 from ._benchmark import Scorecard, benchmark
 from ._cell import Cell, load
 from ._compact import Compaction, compact
-from ._compare import Comparison, Verification, compare, verify
 from ._fidelity import Fidelity, fidelity
 from ._hooks import Policy
 from ._native import Events, Machines, Now, Queue, Task
@@ -36,6 +35,7 @@ from ._serve import serve, serve_kubernetes
 from ._speeds import speeds
 from ._study import Study, gather, study
 from ._traces import jobs
+from ._verify import Verification, verify
 from ._view import BatchQueue, CellMachines, CellView, FinishedJobs, TaskEvents, Tasks
 from ._why import Explanation, why
 
@@ -47,7 +47,6 @@ __all__ = [
     "CellMachines",
     "CellView",
     "Compaction",
-    "Comparison",
     "Events",
     "Explanation",
     "Fidelity",
@@ -69,7 +68,6 @@ __all__ = [
     "benchmark",
     "by_class",
     "compact",
-    "compare",
     "fidelity",
     "gather",
     "jobs",

@@ -13,22 +13,19 @@ import pyarrow as pa
 from . import _native
 from ._host import Host
 from ._options import named_in_python, written
-from ._passed_on import additions_hidden
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
 from ._study import Study, _of, _plain
 from ._why import Case, Explanation
 
-RIVALS = ("shape-fit", "borg-hybrid", "best-fit", "kube-default")
-RIVALS_IN_VERSION_2 = ("shape-fit-2", "borg-hybrid", "kube-1.34", "kube-1.34-most-allocated", "random-fit")
-RIVALS_IN_VERSION_3 = ("least-loss", *RIVALS_IN_VERSION_2)
+RIVALS = ("least-loss", "shape-fit-2", "borg-hybrid", "kube-1.34", "kube-1.34-most-allocated", "random-fit")
 
 
 @dataclass(frozen=True, repr=False)
 class Scorecard:
     """The result of a benchmark. Distances are shares: 0.02 is 2 % more machines.
 
-    From version 2 on, `worst`, `mean` and `over_bound` refer to capacity at the first tolerance.
+    `worst`, `mean` and `over_bound` refer to capacity at the first tolerance.
     """
 
     policy: str
@@ -61,17 +58,17 @@ class Scorecard:
 
     @cached_property
     def safety(self) -> pa.Table:
-        """`safety.csv` of version 2: `case`, `policy`, `seed`, and each measure of harm."""
+        """`safety.csv`: `case`, `policy`, `seed`, and each measure of harm."""
         return self.study._table("safety.csv")
 
     @cached_property
     def safe_capacity(self) -> pa.Table:
-        """`safe-capacity.csv` of version 2: the `machines` and the `factor` of each case, policy and seed."""
+        """`safe-capacity.csv`: the `machines` and the `factor` of each case, policy and seed."""
         return self.study._table("safe-capacity.csv")
 
     @cached_property
     def priorities(self) -> pa.Table:
-        """`priorities.csv` of version 3: the delay and lost work of each band in each run."""
+        """`priorities.csv`: the delay and lost work of each band in each run."""
         return self.study._table("priorities.csv")
 
     @property
@@ -93,7 +90,7 @@ class Scorecard:
         for name, why in self.study.failures.items():
             raise ValueError(f"{name} has failed: {why}")
         for row in self.policies.to_pylist():
-            if row["policy"] == self.policy and row.get("question", "capacity") == "capacity":
+            if row["policy"] == self.policy and row["question"] == "capacity":
                 if row[column] is None:
                     raise ValueError(f"there is no {column}, because the median of a case is censored")
                 return float(row[column])
@@ -107,9 +104,8 @@ class Scorecard:
         return f"<fauxmaster.Scorecard of {self.policy} in {self.study.folder}>"
 
 
-@additions_hidden()
 def benchmark(
-    policy: PolicyLike = "shape-fit",
+    policy: PolicyLike = "shape-fit-2",
     *,
     against: Sequence[PolicyLike] = RIVALS,
     out: str | os.PathLike[str] = "out/benchmark",
@@ -124,18 +120,15 @@ def benchmark(
 
     >>> fm.benchmark(mine, quick=True).worst  # doctest: +SKIP
 
-    `suite="v2"` also measures the harm of tight packing, by default against the five policies of that suite.
-    `suite="v3"` adds priorities and preemption, and the rival `least-loss`.
+    The benchmark also measures the harm of tight packing, and how well a policy serves priorities.
     A built-in rival may have options, as in `"best-fit --migrate 30s"`.
     The benchmark is a `study` in `out`, so a second call repeats only the runs of a changed function.
-    The other parameters are the options of `experiments benchmark`, such as `suite` and `with_inputs`.
+    The other parameters are the options of `experiments benchmark`, such as `seeds` and `with_inputs`.
     Each lost case gets a page that explains it; `no_why=True` saves that time, as in a parameter search.
     """
     for name, value in [("against", against), ("cases", cases), ("sbatch", sbatch)]:
         if isinstance(value, str):
             raise TypeError(f"{name} is a list, such as [{value!r}]")
-    if against is RIVALS and options.get("suite") in ("v2", "v3"):
-        against = RIVALS_IN_VERSION_2 if options["suite"] == "v2" else RIVALS_IN_VERSION_3
     functions: dict[str, Policy] = {}
     names = list(dict.fromkeys(_plain([policy, *against], functions)))
     host = Host.of(list(functions.values()), with_inputs=bool(options.get("with_inputs")))
@@ -145,7 +138,7 @@ def benchmark(
         cases=",".join(cases) or None,
         quick=quick,
         scores_only=scores_only,
-        threads=1 if host.collects else threads,
+        threads=threads,
         **options,
     )
     with named_in_python(*sbatch, arguments=given), Bar("runs") as bar:

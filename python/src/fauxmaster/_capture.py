@@ -76,7 +76,6 @@ def _capture_script(
             *([obstacle] if obstacle else []),
             *(f"imports the unversioned package {module}" for module in unknown),
         ],
-        collectors=hidden.collectors if has_caller else [],
         named_files=hidden.named_files,
     )
     if missing := script.missing or _lost_in_copy(script, code):
@@ -165,7 +164,7 @@ def _add_assignments(
             if function_name:
                 warn(message)
             raise _ChangedModuleError(name)
-        if function_name and name not in hidden.collectors:
+        if function_name:
             note(message)
 
 

@@ -9,16 +9,15 @@ import hashlib
 import json
 import os
 import sys
-from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Collection, Mapping
+from dataclasses import asdict, dataclass, field, fields, replace
 from importlib import metadata
 from types import ModuleType
 from typing import Any
 
-from ._collectors import Collecting
+from ._changed_globals import WatchedGlobals
 from ._hidden_inputs import THROUGH_COMPILED_CODE
 from ._modules import Importer, Module
-from ._passed_on import STORED_SOURCE, Watch
 from ._reads import Reads, Watcher
 from ._source import Origin
 from ._stored_inputs import Relocation
@@ -43,8 +42,6 @@ class StoredCode:
     """What the code does that keeps its runs from being reused."""
     named_files: list[str] = field(default_factory=list)
     """The existing files whose paths are in the source. Some libraries look for a file before opening it."""
-    collectors: list[str] = field(default_factory=list)
-    """The variables of the user's modules in which the code collects results for its caller."""
     label: str = ""
     """The name of the policy in the study, if that is `FILE.py:NAME` and not the name in the source."""
 
@@ -64,7 +61,9 @@ class StoredCode:
     @classmethod
     def restored(cls, details: Mapping[str, Any], files: Mapping[str, str]) -> StoredCode:
         """Read what `details` and `files` have returned."""
-        stored = cls(source=files[f"{details['name']}.py"].removesuffix("\n"), **details)
+        # Stored folders may have further details, which no run depends on.
+        known = {part.name: details[part.name] for part in fields(cls) if part.name in details}
+        stored = cls(source=files[f"{details['name']}.py"].removesuffix("\n"), **known)
         modules = {
             name: Module(text=files[_path_of(name, module["is_package"])], **module)
             for name, module in details["modules"].items()
@@ -85,13 +84,7 @@ class StoredCode:
             advice = f"verify(..., [{self.name}])"
             raise ValueError(f"the manifest does not have {names}, which {self.name} uses: {advice}")
 
-    def rebuild(
-        self,
-        reads: Reads,
-        relocation: Relocation,
-        collecting: Collecting | None = None,
-        watch: Watch | None = None,
-    ) -> Any:
+    def rebuild(self, reads: Reads, relocation: Relocation, watched: WatchedGlobals) -> Any:
         """Run the source, and return what it defines. The files that this code reads are added to `reads`."""
         self.check_complete()
         watcher = Watcher(self.name, reads, relocation)
@@ -100,15 +93,11 @@ class StoredCode:
         if any(THROUGH_COMPILED_CODE in action for action in self.untracked):
             for file in self.named_files:
                 watcher.opened(file, os.O_RDONLY)
-        module = self.execute(watcher, relocation, collecting, watch)
+        module = self.execute(watcher, relocation, watched)
         return getattr(module, "_instance" if hasattr(module, "_instance") else self.name)
 
     def execute(
-        self,
-        watcher: Watcher,
-        relocation: Relocation,
-        collecting: Collecting | None = None,
-        watch: Watch | None = None,
+        self, watcher: Watcher, relocation: Relocation, watched: WatchedGlobals | None = None
     ) -> ModuleType:
         """Run the source in a new module. Its definitions keep the files and lines that they come from."""
         # A module, because decorators and pickles look up the module of a function.
@@ -119,7 +108,8 @@ class StoredCode:
             vars(module)["__builtins__"] = vars(builtins) | watcher.builtin_names()
         else:
             vars(module)["__builtins__"] = importer.builtins
-        for statement in relocation.parse(self.source).body:
+        statements = relocation.parse(self.source).body
+        for statement in statements:
             file = f"<policy {self.name}>"
             origin = next((origin for origin in self.origins if origin.has(statement.lineno)), None)
             if origin:
@@ -127,12 +117,18 @@ class StoredCode:
                 ast.increment_lineno(statement, origin.line - origin.first_line_in_script)
             code = compile(ast.Module([statement], []), file, "exec", __future__.annotations.compiler_flag)
             exec(code, vars(module))
-        if collecting and not self.shares_modules:
-            collecting.begin(importer.load)
-        if watch:
-            importer.report_modules(watch.begin)
-            watch.begin({STORED_SOURCE: module})
+        if watched:
+            watched.watch(module, prefix="", ignored=_aliases(statements, vars(module)))
+            importer.report_modules(lambda copy: watched.watch(copy, prefix=f"{copy.__name__}."))
         return module
+
+
+def _aliases(statements: list[ast.stmt], names: Collection[str]) -> set[str]:
+    """Return the names that a stored source imports, and those that `_source` makes up for attributes."""
+    imports = (statement for statement in statements if isinstance(statement, ast.ImportFrom))
+    imported = {alias.asname or alias.name for statement in imports for alias in statement.names}
+    prefixes = tuple(f"_{owner}_" for owner in ["self", *names])
+    return {"_instance", *imported, *(name for name in names if name.startswith(prefixes))}
 
 
 def _path_of(module: str, is_package: bool) -> str:

@@ -13,7 +13,6 @@ import re
 import signal
 import sys
 import warnings
-from collections.abc import Iterable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from importlib.util import source_from_cache
@@ -60,9 +59,12 @@ def _main(name: str) -> int:
     _program.command = arguments[0] if arguments else ""
     if name != "experiments" or _program.command not in _STUDY_COMMANDS:
         values = [re.sub(r"^--[a-z-]+=", "", argument) for argument in arguments]
-        _allow([*values, *(part for value in values for part in value.split(","))])
+        parts = [part for value in values for part in value.split(",")]
+        _program.allowed = set(filter(_policy_files.is_named, [*values, *parts]))
     if _program.allowed:
         sys.addaudithook(_note_input)
+        # Outside studies, packings share one function, so their order could change their results.
+        os.environ["RAYON_NUM_THREADS"] = "1"
 
     _warnings.program_name = name
     warnings.showwarning = _show_warning
@@ -73,7 +75,9 @@ def _main(name: str) -> int:
         sys.stdout.reconfigure(line_buffering=True)
     host = Host()
     with _program.cleanup, host.cleanup:
-        return _native.run_program([name, *arguments], host)
+        exit_code = _native.run_program([name, *arguments], host)
+    host.warn_of_changed_globals()
+    return exit_code
 
 
 def _note_input(event: str, arguments: tuple[Any, ...]) -> None:
@@ -89,17 +93,6 @@ def _note_input(event: str, arguments: tuple[Any, ...]) -> None:
     # Python does not open a module's source if it has the bytecode.
     with suppress(ValueError):
         _native.note_input(source_from_cache(path))
-
-
-def _allow(names: Iterable[str]) -> None:
-    _program.allowed.update(filter(_policy_files.is_named, names))
-    if _program.allowed:
-        _default_to_one_thread()
-
-
-def _default_to_one_thread() -> None:
-    """Outside studies, packings share one function, so their order could change their results."""
-    os.environ["RAYON_NUM_THREADS"] = "1"
 
 
 def _show_warning(
@@ -136,20 +129,13 @@ def unused_policy(name: str) -> Policy:
 
 
 def restore(path: str | os.PathLike[str]) -> Host:
-    """Return the host with the code of a bundle or a folder."""
+    """Return the host with the code of a bundle or of a study's folder."""
     is_bundle = Path(path).is_file()
     try:
         description = dict(json.loads(Path(path).read_bytes())) if is_bundle else description_of(path)
     except (OSError, TypeError, ValueError):
-        # The program says what is wrong with the file.
+        # Other folders have no code to run, and the program says what is wrong with a file.
         return Host()
     if is_bundle:
         return Host(description)
-
-    if "flags" in description and description.get("own_policies"):
-        _default_to_one_thread()
-    elif "flags" in description:
-        _allow(name for key in ("policies", "systems") for name in description["flags"].get(key) or [])
-        if names := ", ".join(sorted(_program.allowed)):
-            note(f"{_program.command} will run the Python code that {path} names: {names}")
     return _program.cleanup.enter_context(restored(path, {}, _program.command))

@@ -10,7 +10,6 @@ from . import _native
 from ._cell import Cell, as_cell
 from ._display import Text
 from ._options import named_in_python, written
-from ._passed_on import additions_hidden
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 
@@ -35,7 +34,6 @@ class Compaction:
         return f"<fauxmaster.Compaction by {report['policy']}: {report['machines_p90']:,} machines>"
 
 
-@additions_hidden()
 def compact(
     cell: Cell | str,
     policy: PolicyLike = "borg-hybrid",

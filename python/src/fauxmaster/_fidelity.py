@@ -13,7 +13,6 @@ from . import _native
 from ._display import Text
 from ._host import Host
 from ._options import named_in_python, written
-from ._passed_on import additions_hidden
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
 from ._study import _plain
@@ -38,7 +37,6 @@ class Fidelity:
         return Text(self.summary())._repr_html_()
 
 
-@additions_hidden()
 def fidelity(
     trace: Any,
     policies: Sequence[PolicyLike] = (),

@@ -1,4 +1,4 @@
-"""Takes over the code that the folder of a study or a report stores."""
+"""Takes over the code that the folder of a study stores."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from typing import Any
 
 from . import _policy_files
 from ._host import Host, language, version
-from ._places import is_installed_package
 from ._policy import PolicyLike
 from ._stored_inputs import Relocation, stored_inputs, stored_modules
 from ._warnings import note, warn
@@ -28,13 +27,8 @@ def by_name(policies: Sequence[PolicyLike]) -> dict[str, Any]:
 
 
 def description_of(folder: str | os.PathLike[str]) -> dict[str, Any]:
-    """Read the file that describes a folder's runs: the plan of a study, or the manifest of a report."""
-    plan = Path(folder) / "plan.json"
-    return dict(json.loads((plan if plan.is_file() else plan.with_name("manifest.json")).read_bytes()))
-
-
-def _imports_own_module(source: str) -> bool:
-    return not all(map(is_installed_package, re.findall(r"(?m)^\s*(?:from|import) (\w+)", source)))
+    """Read the plan, which describes the runs of a study's folder."""
+    return dict(json.loads((Path(folder) / "plan.json").read_bytes()))
 
 
 @contextmanager
@@ -53,9 +47,7 @@ def restored(folder: str | os.PathLike[str], given: Mapping[str, Any], command: 
 
     given = dict(given)
     for name, policy in own["policies"].items():
-        # The report of a comparison stores no modules.
-        lacks_modules = "code" not in description and _imports_own_module(policy["source"])
-        if (policy.get("missing") or lacks_modules) and _policy_files.is_named(name):
+        if policy.get("missing") and _policy_files.is_named(name):
             note(f"the folder does not have all code of {name}, so its file will run as it is now")
             given[name] = _policy_files.load(name)
     host = Host(description, given)

@@ -12,7 +12,6 @@ import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from ._collectors import collectors, only_written
 from ._modules import Imports, statements_run_on_import
 
 THROUGH_COMPILED_CODE = "a file through compiled code"
@@ -65,8 +64,6 @@ class HiddenInputs:
     """The names and texts that the code mentions in its functions."""
     finds_modules_by_name: bool
     """Whether the code may reach the user's modules through `sys.modules`, as unpickling a class does."""
-    collectors: list[str]
-    """The variables of the user's modules in which the code collects results."""
 
     def uses(self, name: str) -> bool:
         """Return whether the code may use a module's attribute of this name, after the module's import."""
@@ -84,13 +81,10 @@ def hidden_inputs(script: str, imports: Imports) -> HiddenInputs:
     in_functions = [node for function in functions for node in ast.walk(function)]
     after_import = of_script + in_functions
     identifiers = _identifiers(nodes)
-    aliases = [node for node in nodes if isinstance(node, ast.alias)]
-    written = only_written([of_script[0], *functions, *aliases])
     has_classes = any(isinstance(node, ast.ClassDef) for node in nodes[len(of_script) :])
     return HiddenInputs(
         actions=_actions(nodes, imports, bool(named_files)),
         named_files=named_files,
-        collectors=[] if _identifiers(in_functions) & _NAME_LOOKUPS else collectors(imports.modules, written),
         names=_identifiers(after_import) | _texts(after_import),
         finds_modules_by_name={"sys", "modules"} <= identifiers
         or bool(identifiers & {"import_module", "multiprocessing", "ProcessPoolExecutor"})
@@ -127,12 +121,6 @@ def _used_packages(nodes: list[ast.AST]) -> set[str]:
         for alias in node.names
         if (alias.asname or alias.name.partition(".")[0]) in mentioned
     }
-
-
-def reachable_statements(script: str, modules: list[str]) -> list[ast.stmt]:
-    """Return the top-level statements of a script, and those of the modules that the script can reach."""
-    tree = ast.parse(script)
-    return tree.body + _reachable(modules, list(ast.walk(tree)))
 
 
 def _reachable(modules: list[str], of_script: list[ast.AST]) -> list[ast.stmt]:

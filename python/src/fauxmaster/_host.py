@@ -11,24 +11,24 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from copy import deepcopy
 from dataclasses import replace
+from functools import lru_cache
 from importlib import metadata
+from pathlib import Path
 from typing import Any
 
 from . import _native, _policy_files
 from ._capture import capture, capture_file
+from ._changed_globals import WatchedGlobals
 from ._code import StoredCode
-from ._collectors import Collecting
 from ._hooks import is_class_policy
 from ._metric_functions import MetricFunction, measure
 from ._modules import is_importing_a_copy
 from ._parameters import parameter_names, with_parameters
-from ._passed_on import Variable, Watch
 from ._policy import Policy, asked, resolve
 from ._reads import Reads
 from ._replay import replay_of
 from ._stored_inputs import Relocation
 from ._traces import frame_folder
-from ._variables import watched_variables
 from ._warnings import PolicyNameError, note, warn
 
 
@@ -45,13 +45,19 @@ def version(package: str) -> str:
         return "none"
 
 
-def store(
-    policies: Sequence[Policy], metrics: Mapping[str, MetricFunction], consequence: str
-) -> dict[str, StoredCode]:
-    """Write policies and metric functions down.
+def _installed_now() -> frozenset[Path]:
+    """Return the metadata folders of the installed packages, whose names have their versions."""
+    return frozenset(path for folder in sys.path for path in Path(folder).glob("*-info"))
 
-    A warning names what cannot be written down, and its `consequence`, in which {name} is the function's.
-    """
+
+@lru_cache(maxsize=1)
+def _distributions(installed: frozenset[Path]) -> Mapping[str, list[str]]:
+    """Return the distributions of each top-level module. Finding them takes longer than a small study."""
+    return metadata.packages_distributions()
+
+
+def store(policies: Sequence[Policy], metrics: Mapping[str, MetricFunction]) -> dict[str, StoredCode]:
+    """Write policies and metric functions down. A warning names what cannot be written down."""
     if is_importing_a_copy.get() or _policy_files.is_loading():
         raise ImportError('the module runs a study when it is imported: use `if __name__ == "__main__":`')
     for policy in policies:
@@ -61,7 +67,7 @@ def store(
         if policy.name in metrics:
             raise ValueError(f"a policy and a metric are both named {policy.name}: rename one of them")
 
-    distributions = metadata.packages_distributions()
+    distributions = _distributions(_installed_now())
     functions = {policy.name: policy.function for policy in policies} | dict(metrics)
     stored: dict[str, StoredCode] = {}
     for name, function in functions.items():
@@ -79,8 +85,8 @@ def store(
             what = f"{name} uses {', '.join(code.missing)}, which cannot be written down"
             if name in code.missing:
                 what = f"the source of {name} is not in a file or a notebook"
-            of_file = "its runs are never reused, and verify needs its file"
-            warn(f"{what}, so {of_file if code.label else consequence.format(name=name)}")
+            needed = "its file" if code.label else f"it: verify(..., [{name}])"
+            warn(f"{what}, so its runs are never reused, and verify needs {needed}")
     return stored
 
 
@@ -127,14 +133,13 @@ class Host:
         code: Any = (plan or {}).get("code")
         self._policies: dict[str, Any] = own["policies"] if own else {}
         self.given = dict(given or {})
-        self.collects = False
-        """Whether the runs collect results in the modules of this process, so that they must take turns."""
-        self._watched: dict[str, list[Variable]] = {}
+        self._changed_globals: set[str] = set()
+        """The variables whose copies the runs have changed. A host that replaces this one shares the set."""
         self._originals: Sequence[Policy] = ()
         self._metrics: Mapping[str, MetricFunction] = {}
         self._relocation = relocation or Relocation()
         self.metric_names: list[str] = code["metrics"] if code else []
-        # Comparisons, and studies up to version 0.4, have only the source of their policies.
+        # Studies up to version 0.4, have only the source of their policies.
         self._stored = {
             name: StoredCode(name.rpartition(":")[2], policy["source"], missing=policy.get("missing", []))
             for name, policy in self._policies.items()
@@ -173,9 +178,7 @@ class Host:
         if not policies and not metrics:
             return cls()
 
-        stored = store(
-            policies, metrics, "its runs are never reused, and verify needs it: verify(..., [{name}])"
-        )
+        stored = store(policies, metrics)
         code = {
             "files": _files_of(stored),
             "metrics": list(metrics),
@@ -195,17 +198,13 @@ class Host:
         incomplete = {name: function for name, function in functions.items() if stored[name].missing}
         host = cls({"own_policies": describe(policies, stored), "code": code}, incomplete)
         host._originals, host._metrics = policies, metrics
-        host.collects = any(code.collectors for code in stored.values())
-        host._watched = {
-            name: watched_variables(function, stored[name])
-            for name, function in functions.items()
-            if name not in incomplete
-        }
         return host
 
     def with_files(self, names: Sequence[str], with_inputs: bool) -> Host:
         """Make the host of a new study that also names policies as `FILE.py:NAME`."""
-        return Host.of([*self._originals, *map(resolve, names)], self._metrics, with_inputs)
+        host = Host.of([*self._originals, *map(resolve, names)], self._metrics, with_inputs)
+        host._changed_globals = self._changed_globals
+        return host
 
     def with_stored_code(self, folder: str, text: str, names: Sequence[str], with_inputs: bool) -> Host:
         """Do the same for a study in an output folder, which has the code that exists nowhere else."""
@@ -243,7 +242,7 @@ class Host:
             },
         }
         host = Host(description, self.given, relocation)
-        host.collects, host._watched = self.collects, self._watched
+        host._changed_globals = self._changed_globals
         return host
 
     @property
@@ -253,8 +252,8 @@ class Host:
 
     @property
     def shares_functions(self) -> bool:
-        """Whether runs share a function, which may keep state between calls, or variables for results."""
-        return bool(self.given) or self.collects
+        """Whether runs share a function, which may keep state between calls."""
+        return bool(self.given)
 
     @property
     def obstacle(self) -> str | None:
@@ -272,23 +271,28 @@ class Host:
             if name not in self.given:
                 code.check_complete()
 
-    def function(self, name: str, reads: Reads, collections: list[Collecting | Watch]) -> Any:
+    def warn_of_changed_globals(self) -> None:
+        """Tell the user if runs have changed global variables, in which a script may expect results."""
+        if names := ", ".join(sorted(self._changed_globals)):
+            warn(
+                f"each run has changed only its own copy of {names}, and the change is not passed on; "
+                "to get results out of a run, return them from a metric function"
+            )
+
+    def function(self, name: str, reads: Reads, watched: WatchedGlobals) -> Any:
         """Return a policy or a metric function for one run. It is rebuilt from its source, if possible."""
         if name not in self.given:
-            collecting = Collecting(self._stored[name].collectors if self.collects else ())
-            watch = Watch(self._watched.get(name, ()), collecting.variables)
-            collections += [watch, collecting]
-            return self._stored[name].rebuild(reads, self._relocation, collecting, watch)
+            return self._stored[name].rebuild(reads, self._relocation, watched)
         given = self.given[name]
         return deepcopy(given) if is_class_policy(given) else given
 
     def policy(
-        self, name: str, parameters: Mapping[str, Any], reads: Reads, collections: list[Collecting | Watch]
+        self, name: str, parameters: Mapping[str, Any], reads: Reads, watched: WatchedGlobals
     ) -> Policy:
         """Return a built-in or a custom policy for one run."""
         if name not in self._policies:
             return resolve(name)
-        function = with_parameters(self.function(name, reads, collections), parameters)
+        function = with_parameters(self.function(name, reads, watched), parameters)
         policy = resolve(function, None if name in self.given else self._policies[name]["asked"])
         # Spot checks are further calls, which would change the results of an older study's score with state.
         return replace(policy, name=name, is_in_study=True, checks_class=self.code is not None)
@@ -306,22 +310,21 @@ class Run:
         self._policy = policy
         self._parameters = parameters
         self._reads = Reads()
-        self._collections: list[Collecting | Watch] = []
+        self._watched = WatchedGlobals()
 
     def policy(self) -> Policy:
         """Return the run's policy."""
-        return self._host.policy(self._policy, self._parameters, self._reads, self._collections)
+        return self._host.policy(self._policy, self._parameters, self._reads, self._watched)
 
     def measure(self, replayed: dict[str, Any]) -> list[tuple[str, float]]:
         """Return the names and values that the metric functions compute from a finished replay."""
         replay = replay_of(replayed)
         numbers: dict[str, float] = {}
         for name in self._host.metric_names:
-            numbers |= measure(self._host.function(name, self._reads, self._collections), name, replay)
+            numbers |= measure(self._host.function(name, self._reads, self._watched), name, replay)
         return list(numbers.items())
 
     def finish(self) -> str:
-        """Pass on what the code has collected, and return what it has read, as JSON."""
-        for collecting in self._collections:
-            collecting.end()
+        """Note what the code has changed, and return what it has read, as JSON."""
+        self._host._changed_globals.update(self._watched.changed())
         return self._reads.to_json()

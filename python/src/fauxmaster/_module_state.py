@@ -21,7 +21,7 @@ def changed_attributes(imported: ModuleType, fresh: ModuleType, is_used: Callabl
         if name.startswith("__") or not name.isidentifier() or not is_used(name):
             continue
         try:
-            is_same = name in vars(fresh) and _Comparison(_parts).same(value, vars(fresh)[name])
+            is_same = name in vars(fresh) and _Comparison(parts_of).same(value, vars(fresh)[name])
         except Exception:
             # The value is opaque, so it may differ.
             is_same = False
@@ -84,13 +84,13 @@ def _parts_beside_source(value: Any) -> list[Any]:
     if isinstance(value, random.Random | np.random.Generator | np.random.RandomState):
         return []
     try:
-        return _parts(value)
+        return parts_of(value)
     except Exception:
         # Only the type of an opaque value can be compared.
         return []
 
 
-def _parts(value: Any) -> list[Any]:
+def parts_of(value: Any) -> list[Any]:
     """Return all that makes up a value."""
     if isinstance(value, set | frozenset):
         return sorted(value, key=repr)

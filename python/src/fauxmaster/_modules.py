@@ -116,7 +116,7 @@ class Importer:
         self._watcher = watcher
         self._relocation = relocation
         self._imported: dict[str, ModuleType] = {}
-        self._on_import: Callable[[dict[str, ModuleType]], None] | None = None
+        self._on_import: Callable[[ModuleType], None] | None = None
         self.builtins = vars(builtins) | watcher.builtin_names() | {"__import__": self._import}
         """The built-in names for code whose imports and files go through this importer."""
 
@@ -130,13 +130,14 @@ class Importer:
                 if parent:
                     setattr(parent, last, self._imported[name])
                 if self._on_import:
-                    self._on_import({name: self._imported[name]})
+                    self._on_import(self._imported[name])
             return self._imported[name]
 
-    def report_modules(self, on_import: Callable[[dict[str, ModuleType]], None]) -> None:
-        """Call a function with the copies that exist now, and later with each further copy."""
+    def report_modules(self, on_import: Callable[[ModuleType], None]) -> None:
+        """Call a function with each copy that exists now, and later with each further copy."""
         self._on_import = on_import
-        on_import(self._imported)
+        for module in self._imported.values():
+            on_import(module)
 
     def _execute(self, name: str) -> None:
         source = self._sources[name]

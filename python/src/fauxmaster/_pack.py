@@ -12,7 +12,6 @@ from . import _native
 from ._cell import Cell, as_cell
 from ._display import Text
 from ._options import named_in_python, written
-from ._passed_on import additions_hidden
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
@@ -45,7 +44,6 @@ class Packing:
         )
 
 
-@additions_hidden()
 def pack(
     cell: Cell | str,
     policy: PolicyLike = "borg-hybrid",

@@ -14,7 +14,6 @@ import pyarrow as pa
 from . import _native, _speeds, _tables
 from ._display import Text
 from ._options import named_in_python, written
-from ._passed_on import additions_hidden
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
@@ -111,7 +110,6 @@ def _file_of_usage(source: Any) -> str:
     return saved(source, "a file or a table of usage")
 
 
-@additions_hidden()
 def replay(
     trace: Any = "google-2011-4h",
     policy: PolicyLike = "borg-hybrid",

@@ -17,12 +17,11 @@ from pyarrow import csv
 from . import _native
 from ._cell import Cell
 from ._display import Svg, Text
-from ._folders import by_name, description_of
+from ._folders import by_name
 from ._hooks import is_class_policy
 from ._host import Host
 from ._metric_functions import MetricFunction, name_of_metric
 from ._options import named_in_python, written
-from ._passed_on import additions_hidden
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._traces import is_frame, jobs, named_as_in_a_study, saved
@@ -69,9 +68,14 @@ class Study:
     def differences(self) -> pa.Table:
         """`differences.csv`: the mean paired differences from the baseline, with confidence intervals.
 
-        With `version=2`, it also has `ratio`, `seeds_lower`, `seeds_higher` and `significant`.
+        It also has `ratio`, `seeds_lower`, `seeds_higher` and `significant`.
         """
-        return self._table("differences.csv")
+        table = self._table("differences.csv")
+        # A stored study may lack these columns, and have a factor named `ratio`.
+        if "significant" not in table.column_names:
+            return table
+        position = table.column_names.index("ratio")
+        return table.set_column(position, "ratio", table["ratio"].cast(pa.float64()))
 
     def figure(self, name: str) -> str:
         """Return a figure as SVG. A default figure is named after its metric. The folder also has PDFs."""
@@ -93,17 +97,11 @@ class Study:
 
     def _table(self, name: str) -> pa.Table:
         types = dict.fromkeys(["value", "mean", "low", "high"], pa.float64())
-        if name == "differences.csv" and self._has_ratios():
-            types["ratio"] = pa.float64()
         return csv.read_csv(
             self._path(name),
             parse_options=csv.ParseOptions(newlines_in_values=True),
             convert_options=csv.ConvertOptions(column_types=types),
         )
-
-    def _has_ratios(self) -> bool:
-        """Return whether `ratio` is a result. In a study of version 1, it can only be a factor."""
-        return "version" in description_of(self.folder)["studies"][0]["study"]
 
     def _repr_html_(self) -> str:
         """Show the tables and figures below the cell of a notebook."""
@@ -117,7 +115,6 @@ class Study:
         return f"<fauxmaster.Study in {self.folder}: {self.run_count:,} runs, {len(self.failures):,} failed>"
 
 
-@additions_hidden()
 def study(
     file: str | os.PathLike[str] | Mapping[str, Any] | None = None,
     /,
@@ -140,9 +137,7 @@ def study(
 
     The study is the path of a file, or that file's fields as a dictionary or as keywords:
 
-    >>> fm.study(version=2, run="pack", vary={"policy": ["best-fit", mine]}, out="out/mine")  # doctest: +SKIP
-
-    Pass `version=2` in a new study: its defaults make the policies comparable.
+    >>> fm.study(run="pack", vary={"policy": ["best-fit", mine]}, out="out/mine")  # doctest: +SKIP
 
     You can use a custom policy wherever a policy name is allowed. If a study file names custom policies,
     pass them in `policies`. A run that raises an exception is reported immediately and listed in `failures`,
@@ -156,6 +151,8 @@ def study(
     A stored run is reused only if its code, the modules that this code imports and the files that it has read
     are unchanged. The folder keeps the code and the data frames. `with_inputs` also stores the input files.
     The `study.yaml` in an output folder finds what that folder stores, so you can edit and run it.
+
+    Each run has its own copies of your global variables, so return results from a metric function.
 
     The other parameters are options of `experiments run`. `sbatch` is a list of options for Slurm
     or for a cell.
@@ -179,7 +176,7 @@ def study(
         quick=quick,
         with_inputs=with_inputs,
         dry_run=dry_run,
-        threads=1 if host.collects else threads,
+        threads=threads,
         on=on,
         bundle=bundle,
         retries=retries,
@@ -206,6 +203,8 @@ def _of(folder: str | os.PathLike[str], answer: str, host: Host | None = None) -
     status = json.loads(answer)
     for warning in status["warnings"]:
         warn(warning)
+    if host:
+        host.warn_of_changed_globals()
     return Study(
         folder=Path(folder),
         run_count=status["run_count"],

@@ -18,7 +18,6 @@ from ._display import Text
 from ._folders import by_name, description_of, restored
 from ._hooks import is_class_policy
 from ._options import named_in_python, written
-from ._passed_on import additions_hidden
 from ._policy import PolicyLike
 
 Case = str | Sequence[str] | Mapping[str, Any] | None
@@ -76,7 +75,6 @@ def why(
     return explain(Path(folder), case, by_name(policies), options, is_own_folder=False)
 
 
-@additions_hidden()
 def explain(
     folder: Path, case: Case, given: Mapping[str, Any], options: Mapping[str, Any], is_own_folder: bool
 ) -> Explanation:
