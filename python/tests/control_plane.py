@@ -6,6 +6,7 @@ never see the user's clusters.
 
 import json
 import os
+import random
 import secrets
 import shutil
 import socket
@@ -43,9 +44,14 @@ plugins:
 
 
 def free_ports(count):
-    with ExitStack() as sockets:
-        held = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [listener.getsockname()[1] for listener in held]
+    """Return ports below those of local cells, and below those that the kernel gives to any other test."""
+    ports = []
+    for port in random.sample(range(11_000, 15_000), 200):
+        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            ports.append(port)
+        if len(ports) == count:
+            return ports
+    raise OSError("no port is free")
 
 
 def condition(pod, name):

@@ -19,6 +19,11 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 
+# Tests run in several processes, and those with one mark take turns. Two local cells at once could choose the
+# same ports for themselves and their tasks, and so could two control planes.
+with_local_cell = pytest.mark.xdist_group("local-cells")
+with_control_plane = pytest.mark.xdist_group("control-planes")
+
 
 def program(name):
     """Find a program of the test build."""

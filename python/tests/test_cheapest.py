@@ -12,8 +12,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from control_plane import ControlPlane
-from support import program
+from support import program, with_control_plane
 from test_drain import HOST, ZONE, random_cluster, workload
+
+pytestmark = with_control_plane
 
 # For each type its cores, its GiB and its price.
 TYPES = {

@@ -8,7 +8,7 @@ import tomllib
 from urllib.parse import unquote, urldefrag
 
 import pytest
-from support import ROOT, LocalCell, chromium, installed, program
+from support import ROOT, LocalCell, chromium, installed, program, with_local_cell
 
 import fauxmaster as fm
 
@@ -53,6 +53,7 @@ def shell(tmp_path):
     return run
 
 
+@with_local_cell
 def test_the_commands_of_the_readme_run(shell, tmp_path):
     (policy,) = blocks("README.md", "python")
     assert len(policy.splitlines()) <= 10
@@ -124,13 +125,12 @@ def test_the_book_has_every_page_no_dead_link_and_a_search_that_finds(script, tm
 
 
 def test_the_reference_of_policies_has_every_policy_and_discipline():
-    page = "".join(
-        (ROOT / f"docs/reference/{name}.md").read_text("utf-8") for name in ["policies", "earlier"]
-    )
+    page = (ROOT / "docs/reference/policies.md").read_text("utf-8")
     helped = subprocess.check_output([program("fauxmaster"), "replay", "--help"], text=True)
     queues = re.findall(r"- ([\w-]+):", helped.partition("--queue <QUEUE>")[2].partition("\n      --")[0])
-    # Versions of Kubernetes have a table of their own.
-    names = [it for it in [*fm.policies(), *queues] if not it.startswith("kube-1.")]
+    # Versions of Kubernetes have a table of their own, and the aliases are for stored data.
+    elsewhere = ("kube-1.", "kube-default", "kube-most-allocated")
+    names = [name for name in [*fm.policies(), *queues] if not name.startswith(elsewhere)]
     assert len(queues) > 10 and [it for it in names if f"`{it}`" not in page] == []
 
 

@@ -14,7 +14,9 @@ from collections import Counter
 from pathlib import Path
 
 from control_plane import ControlPlane, condition
-from support import program
+from support import program, with_control_plane
+
+pytestmark = with_control_plane
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -14,10 +14,12 @@ import numpy as np
 import pytest
 from control_plane import ControlPlane, condition
 from second_scheduler import NAMESPACE, SecondScheduler
-from support import fetch, installed, program, running
+from support import fetch, installed, program, running, with_control_plane
 from test_drain import ZONE, node
 
 import fauxmaster as fm
+
+pytestmark = with_control_plane
 
 # Only kube-scheduler's own timeout then depends on the speed of this machine.
 PATIENT = "--patience=60s"

@@ -14,8 +14,10 @@ from pathlib import Path
 
 from control_plane import ControlPlane
 from second_scheduler import SecondScheduler
-from support import ROOT, program
+from support import ROOT, program, with_control_plane
 from test_drain import budgets_are_current, node, random_cluster, workload
+
+pytestmark = with_control_plane
 
 
 def drain(scheduler, pod_count, is_steered=True):

@@ -16,10 +16,13 @@ from statistics import mean
 
 from control_plane import ControlPlane
 from second_scheduler import SecondScheduler
+from support import with_control_plane
 from test_drain import node
 from test_record import recording
 
 import fauxmaster as fm
+
+pytestmark = with_control_plane
 
 MOST_ALLOCATED = {"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}
 # kube-scheduler runs these policies itself, without an extender.

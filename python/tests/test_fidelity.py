@@ -5,9 +5,11 @@ import os
 
 import pyarrow as pa
 import pytest
-from support import free_port, program
+from support import free_port, program, with_local_cell
 
 import fauxmaster as fm
+
+pytestmark = with_local_cell
 
 # `b` and `c` wait for `a`, and each fills the machine.
 JOBS = {"id": list("abc"), "submit": [0] * 3, "duration": [20, 1, 1], "cpu": [1, 0.6, 0.9]}

@@ -125,14 +125,17 @@ def test_a_migration_costs_its_time_and_keeps_the_rules():
     def timer(self, cell):
         return dict(zip(cell.running.id, self.to(cell.running), strict=True)) if cell.now == 60 else None
 
+    def migration_count(result):
+        return result.report["metrics"]["migrations"]["value"]
+
     swap = policy(timer=timer, every=60, migration_cost=7, to=lambda self, it: 1 - it.machine)
     moved = replay(swap, job("a", 0, 100), machines=2)
-    assert (of_jobs(moved, "finish_time"), moved.report["migrations"]) == ({"a": 107}, 1)
+    assert (of_jobs(moved, "finish_time"), migration_count(moved)) == ({"a": 107}, 1)
     full = replay(swap, job("a", 0, 100), job("b", 0, 100), machines=2)
-    assert full.report["migrations"] == 0 and "2 of its moves were refused" in full.summary()
+    assert migration_count(full) == 0 and "2 of its moves were refused" in full.summary()
     swap.to = lambda self, it: np.where(it.index == 0, 3 - sum(it.machine), it.machine)
     gang = replay(swap, job("a", 0, 100, nodes=2), machines=3)
-    assert (of_jobs(gang, "finish_time"), gang.report["migrations"]) == ({"a": 107}, 1)
+    assert (of_jobs(gang, "finish_time"), migration_count(gang)) == ({"a": 107}, 1)
     swap.to = lambda self, it: np.where(it.index == 0, -1, it.machine)
     evicted = replay(swap, job("gang", 0, 100, nodes=2), job("prod", 0, 100, 1, priority=200), machines=2)
     assert of_jobs(evicted, "preemptions") == {"gang": 2, "prod": 0}

@@ -59,11 +59,13 @@ def test_a_custom_policy_sees_the_same_ids_and_columns_in_every_stretch(tmp_path
     assert len(replay.attempts) == 7000 + 700
 
 
-def test_the_memory_of_a_comparison_counts_its_threads(tmp_path):
+def test_the_memory_of_a_study_counts_its_threads(tmp_path):
     path = write_jobs(tmp_path, 100, 1_000_000)
-    options = f"--cluster {CLUSTER} --policies best-fit,e-pvm --seeds 3 --threads 4 --out out".split()
+    options = {"trace": str(path), "cluster": CLUSTER}
+    study = {"run": "replay", "options": options, "vary": {"policy": ["best-fit", "e-pvm"]}, "seeds": 3}
+    (tmp_path / "study.json").write_text(json.dumps(study))
     done = subprocess.run(
-        [program("experiments"), "replay", "--trace", path, *options],
+        [program("experiments"), "run", "study.json", "--threads=4", "--out=out"],
         cwd=tmp_path,
         capture_output=True,
         text=True,

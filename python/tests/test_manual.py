@@ -5,9 +5,10 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import ROOT, program
+from support import ROOT, program, with_local_cell
 
 
+@with_local_cell
 def test_every_page_shows_current_output_and_the_pages_run_in_any_order(script, tmp_path):
     examples = script("examples")
     programs = program("optimizer").parent

@@ -10,7 +10,9 @@ from itertools import count
 from urllib.parse import urlencode
 
 import pytest
-from support import ROOT, LocalCell, fetch, free_port, installed, program, running, until
+from support import ROOT, LocalCell, fetch, free_port, installed, program, running, until, with_local_cell
+
+pytestmark = with_local_cell
 
 DEPLOY = ROOT / "deploy"
 

@@ -1,4 +1,4 @@
-"""The README, the guides and the help teach one way to do each thing, and list the earlier ways elsewhere."""
+"""The README, the guides and the help teach one way to do each thing."""
 
 import re
 import subprocess
@@ -7,10 +7,19 @@ import pytest
 from support import ROOT, program
 
 GUIDES = sorted(page for page in ROOT.glob("docs/*.md") if page.name != "SUMMARY.md")
-EARLIER_NAMES = [
+# Stored data and scripts may have these, but nobody needs to learn them.
+UNTAUGHT_NAMES = [
     "kube-default",
     "kube-most-allocated",
     "shape-fit",
+    "--rules master",
+    "--suite v3",
+    'suite="v3"',
+    "version: 2",
+    "version=2",
+    '"version": 2',
+]
+DELETED_NAMES = [
     "experiments replay",
     "experiments compare",
     "experiments gap",
@@ -18,8 +27,20 @@ EARLIER_NAMES = [
     "optimizer replay",
     "fm.compare",
     "make demo",
-    "--rules master",
+    "make comparison",
+    "make report",
+    "make replay",
+    "--suite v1",
+    "--suite v2",
+    "Replay-v0",
+    "Replay-v1",
+    "Pack-v0",
+    "earlier.md",
 ]
+
+
+def names_in(text, names):
+    return [name for name in names if re.search(rf"{re.escape(name)}(?![\w-]|\.\w)", text)]
 
 
 def short_help(name):
@@ -34,21 +55,13 @@ def listed_under(heading, text):
 @pytest.mark.parametrize(
     "page", [ROOT / "README.md", *GUIDES, *sorted(ROOT.glob("docs/cell/*.md"))], ids=lambda page: page.name
 )
-def test_a_guide_uses_no_earlier_policy_command_suite_or_version_of_studies(page):
+def test_a_guide_and_its_examples_use_no_untaught_or_deleted_name(page):
     text = page.read_text("utf-8")
+    examples = re.findall(r"(?:experiments run|\$ python) ((?:python/)?examples/\S+)", text)
+    text += "".join((ROOT / example).read_text("utf-8") for example in examples)
     # The results compare the recommended policy with its predecessor.
-    names = [name for name in EARLIER_NAMES if (name, page.name) != ("shape-fit", "results.md")]
-    assert [name for name in names if re.search(rf"{re.escape(name)}(?![\w.-])", text)] == []
-
-    benchmarks = re.findall(r"(?m)^(?:\$ )?experiments benchmark .*|fm\.benchmark\(.*", text)
-    assert [call for call in benchmarks if not re.search(r'--suite (v3|\S+\.yaml)|suite="v3"', call)] == []
-    for study in re.findall(r"experiments run (examples/\S+)", text):
-        assert "\nversion: 2\n" in "\n" + (ROOT / study).read_text("utf-8"), study
-
-
-def test_one_page_covers_the_earlier_names():
-    page = (ROOT / "docs/reference/earlier.md").read_text("utf-8")
-    assert [name for name in EARLIER_NAMES if f"`{name}`" not in page] == []
+    names = [name for name in UNTAUGHT_NAMES if (name, page.name) != ("shape-fit", "results.md")]
+    assert names_in(text, names + DELETED_NAMES) == []
 
 
 def test_the_readme_begins_with_the_figure_and_two_commands_and_leads_to_every_guide():
@@ -77,8 +90,8 @@ def test_each_release_in_the_changelog_begins_with_what_to_do():
     ("name", "taught", "other"),
     [
         ("fauxmaster", ["replay", "removable"], ["compact", "kube-check"]),
-        ("experiments", ["run", "benchmark", "why"], ["paper", "replay", "compare", "gap", "gpu"]),
-        ("optimizer", ["compact", "repack"], ["pareto", "replay"]),
+        ("experiments", ["run", "benchmark", "why"], ["paper"]),
+        ("optimizer", ["compact", "repack"], ["pareto"]),
     ],
 )
 def test_the_help_lists_the_taught_commands_before_the_others(name, taught, other):
@@ -88,7 +101,7 @@ def test_the_help_lists_the_taught_commands_before_the_others(name, taught, othe
     assert set(other) <= set(more)
 
 
-def test_the_policies_of_the_guide_come_first_in_the_help_and_on_a_terminal(script, tmp_path):
+def test_the_policies_of_the_guide_come_first_in_the_help_and_in_the_list():
     table = (
         (ROOT / "docs/policies.md")
         .read_text("utf-8")
@@ -96,16 +109,11 @@ def test_the_policies_of_the_guide_come_first_in_the_help_and_on_a_terminal(scri
         .partition("\n## ")[0]
     )
     taught = re.findall(r"(?m)^\| `(\S+)` \|", table)
-    piped = subprocess.check_output([program("fauxmaster"), "policies"], text=True)
-    names = [line.split()[0] for line in piped.splitlines()]
-    others = [name for name in names if name not in taught]
-    assert taught[0] == "shape-fit-2" and len(taught) + len(others) == len(names)
+    listed = subprocess.check_output([program("fauxmaster"), "policies"], text=True)
+    others = listed_under("More policies", listed)
+    assert taught[0] == "shape-fit-2" and listed_under("Policies", listed) == taught
+    assert others and not set(others) & set(taught)
 
     text = short_help("fauxmaster")
     assert listed_under("Policies", text) == taught
     assert text.partition("describes:\n")[2].partition("\n\n")[0].replace(",", "").split() == others
-
-    clone = script("manual.clone").Clone(tmp_path, program("fauxmaster").parent, tmp_path / "cache")
-    on_terminal = clone.output_of("fauxmaster policies")
-    assert listed_under("Policies", on_terminal) == taught
-    assert listed_under("More policies", on_terminal) == others

@@ -11,10 +11,12 @@ from pathlib import Path
 
 import pytest
 from control_plane import ControlPlane
-from support import ROOT, command, program, running
+from support import ROOT, command, program, running, with_control_plane
 from test_drain import node, workload
 
 import fauxmaster as fm
+
+pytestmark = with_control_plane
 
 SECRET = "hunter2"
 EXAMPLE = ROOT / "examples/kube-history/shop.jsonl.gz"
@@ -149,24 +151,20 @@ def test_each_start_of_the_manifests_recorder_adds_a_file_to_its_volume(
     assert gzip.decompress(stopped.read_bytes()).decode() == text_of(stopped)
 
 
-def test_the_example_works_in_comparisons_studies_and_benchmarks(tmp_path):
+def test_the_example_works_in_studies_and_benchmarks(tmp_path):
     policies = "kube-1.34,kube-1.34-most-allocated"
-    command(f"experiments replay --trace {EXAMPLE} --policies {policies} --out {tmp_path}/replay")
-    results = json.loads((tmp_path / "replay/results.json").read_text())
-    assert results["loads"][0]["verdict"].startswith("kube-1.34-most-allocated needs the fewest nodes")
-    assert "The real cluster" in results["loads"][0]["verdict"]
-    real, modelled = (
-        row["metrics"]["nodes_in_use"]["value"] for row in (results["recorded"], results["rows"][0])
+    levels = {policy: {"policy": policy} for policy in policies.split(",")} | {"real": {"recorded": True}}
+    compared = fm.study(
+        run="replay",
+        options={"trace": f"kube-history:{EXAMPLE}"},
+        vary={"system": levels},
+        metrics=["nodes_in_use"],
+        seeds=1,
+        out=tmp_path / "compared",
     )
-    assert modelled == pytest.approx(real, rel=0.05)
-    spreading, packing = results["loads"][0]["safe_drains"]
-    assert packing["nodes_after_drain"] <= spreading["nodes_after_drain"] < spreading["nodes_in_use"] == 12
-    assert f"drain would leave {spreading['nodes_after_drain']} under" in results["loads"][0]["verdict"]
-    command(f"experiments verify {tmp_path}/replay")
-
-    command(f"experiments replay --trace {EXAMPLE} --start empty --seeds 0 --out {tmp_path}/empty")
-    (from_empty,) = json.loads((tmp_path / "empty/results.json").read_text())["loads"]
-    assert "a limit that needs moves" in from_empty["verdict"] and "safe_drains" not in from_empty
+    spreading, packing, real = compared.results["value"].to_pylist()
+    assert packing < spreading == pytest.approx(real, rel=0.05)
+    command(f"experiments verify {tmp_path}/compared")
 
     suite = {"title": "shop", "version": 1, "share": "1%", "seeds": 2, "policies": policies.split(",")}
     suite["cases"] = {"shop": {"options": {"trace": f"kube-history:{EXAMPLE}", "start": "empty"}}}

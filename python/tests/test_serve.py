@@ -7,9 +7,11 @@ from contextlib import ExitStack
 
 import pyarrow as pa
 import pytest
-from support import LocalCell, until
+from support import LocalCell, until, with_local_cell
 
 import fauxmaster as fm
+
+pytestmark = with_local_cell
 
 
 @pytest.fixture

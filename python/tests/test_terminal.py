@@ -60,39 +60,21 @@ def mixed_columns(text):
         ),
     ],
 )
-def test_a_terminal_gets_at_most_25_lines_with_the_metrics_of_the_workload(clone, options, shown, left_out):
+def test_a_terminal_and_a_pipe_get_25_lines_with_the_workloads_metrics(clone, options, shown, left_out):
     text = clone.output_of(f"fauxmaster replay {options}")
     assert len(text.splitlines()) <= 25 and "--full" in text, text
     assert shown in text and left_out not in text, text
-    assert clone.output_of(f"fauxmaster replay {options} --brief 2>&1 | cat") == text
+    assert clone.output_of(f"fauxmaster replay {options} 2>&1 | cat") == text
 
 
-def test_a_pipe_and_json_keep_everything_and_full_output_has_one_unit_per_column(clone):
+def test_a_pipe_gets_the_same_json_and_full_output_which_has_one_unit_per_column(clone):
     command = f"fauxmaster replay {TABLE}"
-    piped = clone.output_of(f"{command} 2>&1 | cat")
     full = clone.output_of(f"{command} --full")
-    assert len(full.splitlines()) == len(piped.splitlines()) > 60
-    assert mixed_columns(piped) != [] and mixed_columns(full) == []
+    assert clone.output_of(f"{command} --full 2>&1 | cat") == full
+    assert len(full.splitlines()) > 60 and mixed_columns(full) == []
     assert clone.output_of(f"{command} --json") == clone.output_of(f"{command} --json 2>&1 | cat")
     allocated = re.search(r"GPUs allocated +(\S+ %)", clone.output_of(command))[1]
     assert re.search(rf"GPUs allocated +┆ +{allocated}", full)
-
-
-@pytest.mark.parametrize("name", ["experiments", "optimizer"])
-def test_a_comparison_is_brief_and_gives_each_warning_once(clone, name):
-    policies = "--policies borg-hybrid,best-fit,kube-default,random-fit,e-pvm"
-    text = clone.output_of(
-        f"{name} replay {GOOGLE} {policies} --offered-load 1,1.1,1.2 --seeds 0 --out out/a"
-    )
-    assert len(text.splitlines()) <= 25 and "6 of 18 rows" in text and "--full" in text, text
-    assert text.count("add --drain") == 1
-    assert (clone.folder / "out/a/index.html").read_text().count("add --drain") == 1
-
-
-def test_a_comparison_has_one_unit_per_column(clone):
-    command = f"experiments replay {TABLE} --queue fcfs,sjf --offered-load 0.5,1.2 --seeds 0 --out out/a"
-    assert mixed_columns(clone.output_of(f"{command} | cat")) != []
-    assert mixed_columns(clone.output_of(command) + clone.output_of(f"{command} --full")) == []
 
 
 @pytest.mark.parametrize("name", [*PROGRAMS, "loadgen"])
@@ -124,7 +106,7 @@ def test_a_command_typed_into_the_wrong_program_names_the_right_one():
         ("fauxmaster pack --trace alibaba-openb-2023", "`experiments traces --download alibaba-openb-2023`"),
         ("fauxmaster replay --trace part:9:helios-venus", "`experiments traces` says where"),
         ("fauxmaster replay --policy mine.py", "pip install ./python"),
-        ("fauxmaster replay --policies a,b", "`experiments replay`"),
+        ("fauxmaster replay --policies a,b", "`experiments run`"),
         ("fauxmaster replay --policy best-fit,e-pvm", "`experiments run`"),
         ("fauxmaster why --trace cell:examples/constraints --task where --quiet", "such as nowhere/0"),
         ("fauxmaster replay --polcy a", "'--policy'"),
@@ -136,31 +118,9 @@ def test_a_first_mistake_gets_one_line_that_says_what_to_do(line, expected):
     assert done.returncode == 2 and expected in done.stderr and done.stderr.count("\n") == 1, done
 
 
-def test_a_refused_folder_says_what_it_holds(clone):
-    replay = f"experiments replay {TABLE} --seeds 0 --out"
-    study = "experiments benchmark --policies best-fit --cases small --seeds 1 --quick --out"
-    clone.output_of(f"{replay} out/report && {study} out/study")
-    assert "but a study or a benchmark" in clone.run(f"{replay} out/study").output
-    assert "but the report of" in clone.run(f"{study} out/report").output
-
-
 def test_brief_output_reports_skipped_rows_before_routine_notes(clone):
     rows = [f"j{job},2026-03-02 08:0{job},60,{cpu},1Gi,x" for job, cpu in enumerate(["1", "many", "9", "1"])]
     (clone.folder / "jobs.csv").write_text("\n".join(["id,submit,duration,cpu,memory,colour", *rows]))
     text = clone.output_of("fauxmaster replay --trace jobs.csv --cluster 3:cpu=4 --lenient")
     assert "wrong rows" in text.splitlines()[0] and "more notes" in text, text
     assert "state no memory" in text and "read in the format" not in text
-
-
-def test_a_shortened_comparison_keeps_the_baseline_the_winner_and_what_was_asked_for(clone):
-    queues = "fcfs,sjf,drf,fair-share,conservative,tiresias,easy-sjbf,easy,fifo,round-robin,srtf"
-    command = f"experiments replay {TABLE},price=25 --queue {queues} --seeds 0 --until 14h --out out/a"
-    text = clone.output_of(command)
-    assert len(text.splitlines()) <= 25 and "of 11 rows" in text and "srtf does best" in text, text
-    assert "│ fcfs" in text and "│ srtf" in text and "Cost" in text
-
-
-def test_a_sentence_that_compares_durations_has_one_unit(clone):
-    text = clone.output_of(f"experiments replay {TABLE} --queue fcfs,sjf --out out/a --full")
-    sentences = [line for line in text.splitlines() if re.search("mean.* against|does best", line)]
-    assert [len(set(re.findall(r"\d (s|min|h)\b", line))) for line in sentences] == [1, 1, 1], text

@@ -8,7 +8,9 @@ import subprocess
 from urllib.parse import quote
 
 import pytest
-from support import LocalCell, chromium, fetch, installed, program, running, until, watched
+from support import LocalCell, chromium, fetch, installed, program, running, until, watched, with_local_cell
+
+pytestmark = with_local_cell
 
 expect = pytest.importorskip("playwright.sync_api").expect
 
