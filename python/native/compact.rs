@@ -37,7 +37,7 @@ pub(crate) fn compact(
     mut given: Vec<String>,
     show: Option<Py<PyAny>>,
 ) -> PyResult<Compacted> {
-    given.extend(wish.option()?);
+    given.extend(wish.option());
     let Arguments { shape, changes } = read(&given)?;
     let meter = Arc::new(Meter::new(show));
     meter.expect(shape.trials as u64);

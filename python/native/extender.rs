@@ -22,7 +22,6 @@ pub(crate) fn recoverable(py: Python<'_>, wish: &Wish) -> PyResult<Option<Recove
     if let Some(place) = wish.place_of("provision") {
         return Err(PyValueError::new_err(Uncarried(place.to_owned()).to_string()));
     }
-    wish.check()?;
     let Some(function) = wish.judge(py, None, &Arc::new(Meter::new(None)))? else {
         return Ok(None);
     };

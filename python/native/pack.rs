@@ -35,7 +35,7 @@ pub(crate) fn pack(
     mut given: Vec<String>,
     show: Option<Py<PyAny>>,
 ) -> PyResult<Packed> {
-    given.extend(wish.option()?);
+    given.extend(wish.option());
     let shape: Ordered<PackShape> = read(&given)?;
     let meter = Arc::new(Meter::of_tasks(show));
     let Some(judge) = wish.judge(py, None, &meter)? else {

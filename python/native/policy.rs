@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pyo3::exceptions::{PyTypeError, PyValueError};
+use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use scheduler::Policy;
 use scheduler::own::Asked;
@@ -101,24 +101,7 @@ impl Wish {
     }
 
     /// Returns the option that names a built-in policy.
-    ///
-    /// # Errors
-    /// As [`Wish::check`].
-    pub(crate) fn option(&self) -> PyResult<Option<String>> {
-        self.check()?;
-        Ok(self.function.is_none().then(|| format!("--policy={}", self.name)))
-    }
-
-    /// Checks that a name is not that of a function. A comparison leaves such names behind.
-    ///
-    /// # Errors
-    /// If it is.
-    pub(crate) fn check(&self) -> PyResult<()> {
-        let is_left = || Policy::by_name(&self.name).is_ok_and(|policy| policy.is_own());
-        if self.function.is_none() && is_left() {
-            let text = format!("{0:?} is a function: write {0}, without quotes", self.name);
-            return Err(PyValueError::new_err(text));
-        }
-        Ok(())
+    pub(crate) fn option(&self) -> Option<String> {
+        self.function.is_none().then(|| format!("--policy={}", self.name))
     }
 }

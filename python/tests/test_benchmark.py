@@ -31,17 +31,17 @@ class Newest(fm.Policy):
 
 
 def test_a_function_gets_its_distance_from_the_best(tmp_path):
-    card = fm.benchmark(emptiest, cases=["services"], scores_only=True, out=tmp_path, **SMALL)
+    card = fm.benchmark(emptiest, cases=["services"], scores_only=True, no_why=True, out=tmp_path, **SMALL)
     mine, best = card.runs["machines"].to_pylist()
     assert card.worst == card.mean == pytest.approx(mine / best - 1) and mine > best
-    assert card.over_bound > card.worst and "emptiest loses services" in card.summary()
+    assert card.over_bound > card.worst and "▶ emptiest" in card.summary()
     assert fm.verify(tmp_path).is_same
 
 
 def test_a_policy_that_orders_is_a_whole_scheduler_and_new_for_each_replay(tmp_path):
     (tmp_path / "suite.yaml").write_text(SUITE)
     card = fm.benchmark(Newest, against=["best-fit"], suite=tmp_path / "suite.yaml", out=tmp_path / "out")
-    kinds = {row["policy"]: row["kind"] for row in card.policies.to_pylist()}
+    kinds = {row["policy"]: row["kind"] for row in card.runs.to_pylist()}
     assert kinds == {"Newest": "scheduler", "best-fit": "score", "best-fit+moves": "scheduler"}
 
 

@@ -40,7 +40,9 @@ def value(study, **wanted):
 
 def test_a_function_takes_part_like_a_built_in_policy(tmp_path):
     vary = {"policy": ["best-fit", tightest], "machines": np.array([20, 25])}
-    study = fm.study(run="pack", options=CELL, vary=vary, seeds=range(1, 3), out=tmp_path)
+    # As in `fm.pack`, each policy has its own queue order.
+    options = CELL | {"queue": "policy"}
+    study = fm.study(run="pack", options=options, vary=vary, seeds=range(1, 3), out=tmp_path)
     assert study.results.column_names == ["policy", "machines", "seed", "metric", "value"]
     alone = fm.pack(CELL["trace"], tightest, machines=20, seed=2).report["pending_count"]
     assert value(study, policy="tightest", machines=20, seed=2, metric="pending_count") == alone > 0
@@ -64,7 +66,8 @@ def test_an_edit_repeats_only_the_runs_of_that_function(tmp_path):
 
 def test_other_processes_give_the_same_bytes_even_for_a_function_with_state(tmp_path):
     study = {"run": "pack", "options": CELL, "vary": {"policy": [in_turn]}, "seeds": 3}
-    fm.study(study, out=tmp_path / "local")
+    with pytest.warns(UserWarning, match="own copy of CALLS"):
+        fm.study(study, out=tmp_path / "local")
     planned = fm.study(study, out=tmp_path / "far", print_commands=True, bundle=2)
     assert (len(planned.commands), planned.pending_count) == (2, 3)
     for command in reversed(planned.commands):

@@ -39,7 +39,9 @@ USES = {
     "pack": lambda score: fm.pack(SMALL_CELL, score),
     "compact": lambda score: fm.compact(SMALL_CELL, score, trials=1),
     "replay": lambda score: fm.replay(EQUAL_JOBS, score, cluster="4:cpu=8"),
-    "study": lambda score: fm.study(run="pack", options={"trace": SMALL_CELL, "policy": score}, out="out"),
+    "study": lambda score: fm.study(
+        run="pack", options={"trace": SMALL_CELL, "policy": score, "queue": "policy"}, seeds=2, out="out"
+    ),
 }
 
 

@@ -36,8 +36,6 @@ def test_a_function_has_a_row_and_is_verified(cell: fm.Cell, tmp_path: Path) -> 
     assert own["policies"]["weighted"]["asked"] == "class"
     assert "def left" in own["policies"]["weighted"]["source"]
     assert "weighted" not in fm.policies()
-    with pytest.raises(ValueError, match="without quotes"):
-        fm.pack(cell, "weighted")
     verification = fm.verify(out)
     assert verification.is_same, str(verification)
     (out / "results.csv").write_text("")

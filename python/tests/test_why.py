@@ -87,7 +87,7 @@ def test_a_stranded_resource_is_named(project):
         return -machines.row
 
     project.write({"jobs.csv": "submit,duration,cpu,memory_gib\n0,900,1,7\n5,900,2,1\n10,900,8,1\n"})
-    options = OPTIONS | {"cluster": "2:cpu=8,ram=8Gi", "until": "800s"}
+    options = OPTIONS | {"cluster": "2:cpu=8,ram=8Gi", "until": "800s", "average-until": "end"}
     explanation = study(options=options, vary={"policy": [mixing, by_kind]}, metrics=["cpu_waiting"]).why()
     assert (explanation.results["loser"], explanation.results["stranded"]) == ("by_kind", "CPU")
 
