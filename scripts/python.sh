@@ -46,7 +46,7 @@ examples)
     python ../scripts/examples.py "${@:2}"
     ;;
 test)
-    python -m pytest --quiet -rfEs --no-fold-skipped --durations 5 | tee "$cache/python-tests.log"
+    python -m pytest --numprocesses 2 --quiet -rfEs --no-fold-skipped --durations 5 | tee "$cache/python-tests.log"
     sed -nE 's/^SKIPPED (.*) - Skipped: (.*)/\2\tpython \1/p' "$cache/python-tests.log" >>"${SKIPPED_TESTS:-/dev/null}"
     # The fixture `shared` gives its reason only if the whole folder is missing, as in a public clone.
     # The set-up script does not install micromamba.

@@ -62,8 +62,8 @@ pub enum Outcome {
     /// A figure or LaTeX table is as it was written, and all data is the same, but this version draws it
     /// differently.
     Redrawn,
-    /// The file is as it was written. It was not made again: this build writes no PDF, or only a sample of the
-    /// runs was repeated.
+    /// The file is as it was written. It was not made again: this build writes no PDF, only a sample of the
+    /// runs was repeated, or an earlier release has derived the file by its own method.
     Unchanged,
 }
 

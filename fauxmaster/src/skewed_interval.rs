@@ -1,4 +1,4 @@
-//! The 95 % confidence interval of a mean that respects skew. Studies of version 2 and the benchmark suite v3 use it, and
+//! The 95 % confidence interval of a mean that respects skew. Studies and the benchmark use it, and
 //! call a difference significant if its interval excludes 0.
 //!
 //! Waits have long tails. A sample that contains an outlier makes Student's interval include 0, although all differences

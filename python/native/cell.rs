@@ -23,10 +23,10 @@ pub(crate) struct Cell {
 
 impl Cell {
     pub(crate) fn load(py: Python<'_>, source: &str, lenient: bool) -> PyResult<Self> {
-        let load = || fauxmaster::work::load_extended(source, ReadOptions { lenient });
-        let extended = py.detach(load).map_err(wrong)?;
-        let notes = fauxmaster::notes::spelled(&extended, Spelling::Python);
-        Ok(Self { trace: Arc::new(extended.trace), notes })
+        let load = || fauxmaster::work::load(source, ReadOptions { lenient });
+        let trace = py.detach(load).map_err(wrong)?;
+        let notes = fauxmaster::notes::spelled(&trace, Spelling::Python);
+        Ok(Self { trace: Arc::new(trace), notes })
     }
 }
 

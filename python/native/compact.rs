@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use fauxmaster::args::CompactShape;
-use fauxmaster::ordered::Ordered;
-use fauxmaster::transform::{TransformArgs, compact_with};
+use fauxmaster::transform::{TransformArgs, compact_transformed};
 use fauxmaster::{CompactOptions, table};
 use pyo3::prelude::*;
 use rayon::{ThreadPool, ThreadPoolBuilder};
@@ -25,7 +24,7 @@ pub(crate) struct Compacted {
 #[derive(clap::Args)]
 struct Arguments {
     #[command(flatten)]
-    shape: Ordered<CompactShape>,
+    shape: CompactShape,
     #[command(flatten)]
     changes: TransformArgs,
 }
@@ -43,7 +42,7 @@ pub(crate) fn compact(
     meter.expect(shape.trials as u64);
     let judge = wish.judge(py, None, &meter)?;
     let custom = judge.as_ref().map(|judge| wish.policy(judge)).transpose()?;
-    let options = shape.options_with(custom).map_err(wrong)?;
+    let options = shape.options(custom).map_err(wrong)?;
     changes.check(&options).map_err(wrong)?;
     changes.rules.check_for(trace, &options).map_err(wrong)?;
     let Some(judge) = judge else {
@@ -77,11 +76,11 @@ fn compacted(
         meter.set(done as u64);
         meter.go_on();
     };
-    let report = compact_with(trace, options, changes, &progress)
+    let report = compact_transformed(trace, options, changes, &progress)
         .map_err(|it| wrong(changes.rules.explain(it)))?
         .report;
     Ok(Compacted {
         report: changes.rules.beside(&report).map_err(wrong)?.to_string(),
-        summary: table::of_compact_by(&report, changes.rules),
+        summary: table::of_compact(&report, changes.rules),
     })
 }

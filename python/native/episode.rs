@@ -7,7 +7,6 @@ use std::thread;
 use anyhow::ensure;
 use fauxmaster::args::PackShape;
 use fauxmaster::metrics::distinct;
-use fauxmaster::ordered::Ordered;
 use fauxmaster::run::Run;
 use fauxmaster::work::Work;
 use numpy::ndarray::ArrayView2;
@@ -121,10 +120,10 @@ impl Episode {
         machine_count: usize,
         ahead: usize,
     ) -> PyResult<Self> {
-        let shape: Ordered<PackShape> = read(&options)?;
+        let shape: PackShape = read(&options)?;
         let trace = Arc::clone(&cell.trace);
         Self::begin(Spaces { machine_count, ahead }, false, move |policy, _| {
-            let options = shape.options_with(Some(policy))?;
+            let options = shape.options(Some(policy))?;
             ensure!(options.clones == 1, "--clone does not apply to an environment");
             Ok(serde_json::to_string(&fauxmaster::pack(&trace, &options)?.report)?)
         })
@@ -200,7 +199,7 @@ impl Replays {
             run.prepare(&mut prepared, run.options(Some(Policy::by_name("best-fit")?))?)?;
         // A drain ends when nothing runs, so an agent could end its episode early by placing nothing.
         let end_us = if run.drain {
-            Some((prepared.try_replay(&best_fit, &mut (), false, None)?.end_s * 1e6) as u64)
+            Some((prepared.replay(&best_fit, &mut (), false, None)?.end_s * 1e6) as u64)
         } else {
             None
         };
@@ -233,7 +232,7 @@ impl Replays {
         Episode::begin(Spaces { machine_count, ahead }, true, move |policy, mut agent| {
             let options = run.options(Some(policy))?;
             let mut work = Work::clone(&work);
-            work.draw_jobs(run.seed);
+            work.draw_jobs(run.seed)?;
             run.prepare_for(&mut work, std::slice::from_ref(&options))?;
             ensure!(
                 row_count(&work) <= machine_count,
@@ -242,9 +241,7 @@ impl Replays {
             if let Some(end_us) = end_us {
                 work.end_drain_at(end_us);
             }
-            Ok(serde_json::to_string(
-                &work.try_replay(&options, &mut agent, false, None)?.for_json(),
-            )?)
+            Ok(serde_json::to_string(&work.replay(&options, &mut agent, false, None)?)?)
         })
     }
 }

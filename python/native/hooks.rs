@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cell::TaskId;
-use fauxmaster::kube::config::find_policy;
+use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::run::{Feature, exclude};
 use numpy::{Element, PyArray1, PyArrayMethods};
 use pyo3::exceptions::PyValueError;
@@ -99,7 +99,7 @@ impl Methods {
     pub(crate) fn policy(&self, mut judged: Policy, function: &Arc<Function>) -> PyResult<Policy> {
         let name = judged.name().to_owned();
         let bad_base = |problem: &str| PyValueError::new_err(format!("{name}.base: {problem}"));
-        let base = find_policy(&self.base).map_err(|error| bad_base(&error.to_string()))?;
+        let base = policy_by_name(&self.base).map_err(|error| bad_base(&format!("{error:#}")))?;
         if base.is_own() {
             return Err(bad_base("it is not built in: inherit from a custom policy instead"));
         }

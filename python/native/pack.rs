@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use fauxmaster::args::PackShape;
 use fauxmaster::kube::real::{RealScheduler, check_cell};
-use fauxmaster::ordered::Ordered;
 use fauxmaster::{PackOptions, table};
 use pyo3::prelude::*;
 use traces::Trace;
@@ -36,20 +35,20 @@ pub(crate) fn pack(
     show: Option<Py<PyAny>>,
 ) -> PyResult<Packed> {
     given.extend(wish.option());
-    let shape: Ordered<PackShape> = read(&given)?;
+    let shape: PackShape = read(&given)?;
     let meter = Arc::new(Meter::of_tasks(show));
     let Some(judge) = wish.judge(py, None, &meter)? else {
         let trace = Arc::clone(trace);
         return apart(py, &meter, move || {
             let real = RealScheduler::for_packing(&shape.policy).map_err(wrong)?;
-            let options = shape.options_with(real.as_ref().map(RealScheduler::policy));
+            let options = shape.options(real.as_ref().map(RealScheduler::policy));
             check_cell(&shape.policy.policy, &trace.cell).map_err(wrong)?;
             let packed = packed(&trace, &options.map_err(wrong)?, Refused::default())?;
             real.map(|real| real.finish()).transpose().map_err(wrong)?;
             Ok(packed)
         })?;
     };
-    let options = shape.options_with(Some(wish.policy(&judge)?)).map_err(wrong)?;
+    let options = shape.options(Some(wish.policy(&judge)?)).map_err(wrong)?;
     meter.expect(trace.cell.task_count(|_, _| true) as u64);
     let packing = py.detach(|| judge.run(|| packed(trace, &options, Refused::default())))??;
     judge.warn(py)?;

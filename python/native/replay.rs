@@ -137,7 +137,7 @@ impl<'a> Onlooker<'a> {
     /// Returns the finished replay for Python. `caveats` are lines for its summary.
     pub(crate) fn into_replayed(
         self,
-        report: &replay::replayed::Replayed,
+        report: &replay::Report,
         caveats: &[&str],
     ) -> PyResult<Replayed> {
         let warnings: Vec<Warning> =
@@ -164,7 +164,7 @@ impl<'a> Onlooker<'a> {
         let tables = records.into_iter().flatten().chain([("metrics", metrics)]);
         let Refused { count, names } = self.judge.map(Function::refused).unwrap_or_default();
         Ok(Replayed {
-            report: serde_json::to_string(&report.for_json()).map_err(wrong)?,
+            report: serde_json::to_string(report).map_err(wrong)?,
             summary,
             notes: Vec::new(),
             refused_count: count,
@@ -344,7 +344,7 @@ fn replayed(
     let (began_us, end_us) = work.window_us();
     onlooker.meter.expect(minutes(end_us - began_us));
     let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
-    let report = work.try_replay(options, &mut onlooker, false, None).map_err(wrong)?;
+    let report = work.replay(options, &mut onlooker, false, None).map_err(wrong)?;
     let notes = fauxmaster::notes::spelled_lines(
         &traces::remarks::own_findings(&work.recording),
         Spelling::Python,

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use anyhow::{anyhow, bail};
 use experiments::manifest::OwnPolicies;
-use experiments::run::Progress;
+use experiments::progress::Progress;
 use experiments::study::code::{Call, Code};
 use experiments::study::why::{WhyArgs, why};
 use experiments::study::{self, BenchmarkArgs, Bundle, Host, Source, StudyArgs, WithPolicy};
@@ -154,16 +154,14 @@ impl Embedded {
         let is_measured = |column: &str| {
             self.loaded().interpreter.metrics_source.contains(&format!("extra_{column}"))
         };
-        let of_replay = measured.warning_codes.clone();
         measured.warn(onlooker.warnings(is_measured));
 
         if let Some(report) = onlooker.report.take().filter(|_| !meter.is_stopped()) {
-            let report = replay::replayed::Replayed { report, warnings: of_replay };
             let replayed = onlooker.into_replayed(&report, &[])?;
             let numbers: Vec<(String, f64)> = Python::attach(|py| {
                 of_python.call_method1(py, "measure", (replayed,))?.extract(py)
             })?;
-            // A function replaces a built-in metric of its name that is newer than the study.
+            // A function replaces a built-in metric of its name.
             let functions = self.code().map_or(&[][..], |code| &code.metrics);
             measured.numbers.retain(|number| {
                 functions.iter().all(|function| number.name.split('.').next() != Some(function))

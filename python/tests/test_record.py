@@ -166,6 +166,16 @@ def test_the_example_works_in_studies_and_benchmarks(tmp_path):
     assert packing < spreading == pytest.approx(real, rel=0.05)
     command(f"experiments verify {tmp_path}/compared")
 
+    drained = fm.study(
+        run="replay",
+        options={"trace": f"kube-history:{EXAMPLE}", "policy": "kube-1.34"},
+        metrics=["final_nodes_in_use", "nodes_after_drain"],
+        seeds=1,
+        out=tmp_path / "drained",
+    )
+    nodes = {row["metric"]: row["value"] for row in drained.results.to_pylist()}
+    assert nodes["nodes_after_drain"] < nodes["final_nodes_in_use"] == 12
+
     suite = {"title": "shop", "version": 1, "share": "1%", "seeds": 2, "policies": policies.split(",")}
     suite["cases"] = {"shop": {"options": {"trace": f"kube-history:{EXAMPLE}", "start": "empty"}}}
     (tmp_path / "suite.yaml").write_text(json.dumps(suite))

@@ -66,12 +66,11 @@ def workload(quantiles: Quantiles, study: int, seed: int) -> pa.Table:
 
 
 def differences(
-    out: Path, version: int, seeds: int, resample: bool, levels: dict[str, Any]
+    out: Path, seeds: int, resample: bool, levels: dict[str, Any]
 ) -> list[dict[str, Any]]:
     """Run a study of one server, and return the differences of the later levels from the first."""
     with redirect_stderr(StringIO()):
         study = fm.study(
-            version=version,
             run="replay",
             options={
                 "cluster": "1:cpu=1",
@@ -96,20 +95,19 @@ def trace(quantiles: Quantiles, number: int, resample: bool) -> Any:
 
 def measure(folder: Path, quantiles: Quantiles, truth_s: float, resample: bool, study_count: int) -> None:
     """Print how many intervals contain the truth, and how many identical queues differ significantly."""
-    designs = [(version, count) for version in (1, 2) for count in SAMPLE_COUNTS]
-    covered, false_wins = Counter[tuple[int, int]](), Counter[tuple[int, int]]()
+    covered, false_wins = Counter[int](), Counter[int]()
     for number in range(study_count):
         first, second = (trace(quantiles, 2 * number + side, resample) for side in (0, 1))
         rivals = {queue: {"trace": first, "queue": queue} for queue in ("fcfs", "sjf")}
         twins = {"fcfs": rivals["fcfs"], "twin": {"trace": second, "queue": "fcfs"}}
-        for version, count in designs:
-            rival, twin = differences(folder / str(number), version, count, resample, rivals | twins)
-            covered[version, count] += rival["low"] <= truth_s <= rival["high"]
-            false_wins[version, count] += not twin["low"] <= 0 <= twin["high"]
+        for count in SAMPLE_COUNTS:
+            rival, twin = differences(folder / str(number), count, resample, rivals | twins)
+            covered[count] += rival["low"] <= truth_s <= rival["high"]
+            false_wins[count] += not twin["low"] <= 0 <= twin["high"]
 
-    for version, count in designs:
-        coverage, wins = (counter[version, count] / study_count for counter in (covered, false_wins))
-        design = f"{folder.name}, version {version}, {count} samples"
+    for count in SAMPLE_COUNTS:
+        coverage, wins = (counter[count] / study_count for counter in (covered, false_wins))
+        design = f"{folder.name}, {count} samples"
         print(f"{design}: {coverage:.1%} covered, {wins:.1%} false wins")
 
 

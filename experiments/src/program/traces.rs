@@ -97,7 +97,7 @@ mod tests {
         }
         for trace in PUBLIC_TRACES {
             let in_suite = format!("{}:${{{}}}", format_of(trace), trace.name);
-            assert!(include_str!("../../suite-v3.yaml").contains(&in_suite), "{in_suite}");
+            assert!(include_str!("../../suite.yaml").contains(&in_suite), "{in_suite}");
         }
     }
 

@@ -17,6 +17,8 @@ pub(crate) struct Repetition {
     pub listed: Vec<OutputEntry>,
     /// The deterministic files of the new runs. `None` if only a sample of the runs was repeated.
     pub outputs: Option<Vec<Output>>,
+    /// Further files of the manifest, which an earlier release has derived from the results by its own method.
+    pub derived: Vec<OutputEntry>,
     /// Each repeated run compared with its stored results.
     pub runs: Vec<Check>,
 }
@@ -38,16 +40,18 @@ pub(crate) struct Verification {
 
 /// Compares the report in `folder` with its repetition. After a sample, files are only compared with their hashes.
 pub(crate) fn verify(folder: &Path, repetition: Repetition) -> Verification {
-    let Repetition { listed, outputs, mut runs } = repetition;
+    let Repetition { listed, outputs, derived, mut runs } = repetition;
+    let by_hash = |entries: Vec<OutputEntry>| {
+        let files = entries.into_iter().filter(|entry| entry.deterministic);
+        files.map(|entry| Check { outcome: as_written(folder, &entry), name: entry.name })
+    };
     let Some(outputs) = outputs else {
-        let files = listed.iter().filter(|entry| entry.deterministic);
-        let files = files
-            .map(|entry| Check { name: entry.name.clone(), outcome: as_written(folder, entry) });
-        return Verification { files: files.collect(), runs };
+        return Verification { files: by_hash(listed).chain(by_hash(derived)).collect(), runs };
     };
 
     let files = outcomes(folder, &listed, &outputs).into_iter();
-    let files: Vec<Check> = files.map(|(name, outcome)| Check { name, outcome }).collect();
+    let files: Vec<Check> =
+        files.map(|(name, outcome)| Check { name, outcome }).chain(by_hash(derived)).collect();
     let has_failed = files.iter().any(|file| !file.outcome.holds());
     runs.retain(|run| has_failed && !run.outcome.holds());
     Verification { files, runs }

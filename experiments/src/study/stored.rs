@@ -13,8 +13,9 @@ use super::design::setting_name;
 use super::file::{Map, Mistake, Run, Source, mistake};
 use super::lab::{PER_PROCESSOR, Request, option_of};
 use super::options::{Known, written};
-use super::plan::Planned;
+use super::plan::{Plan, Planned};
 use super::variables;
+use crate::output::RESULTS_CSV;
 
 /// The schema version of their plans.
 pub(super) const PLAN_VERSION: u32 = 1;
@@ -27,6 +28,11 @@ fn settings_of_version_1(run: Run) -> Map {
     let of_replay = (run == Run::Replay).then_some(("average-until", "end"));
     let settings = [("queue", "policy")].into_iter().chain(of_replay);
     settings.map(|(name, value)| (name.to_owned(), value.into())).collect()
+}
+
+/// Whether an earlier release has derived a file of a plan's folder from the results, by a method that may not be today's.
+pub(super) fn is_derived_otherwise(plan: &Plan, file: &str) -> bool {
+    plan.schema_version == PLAN_VERSION && !file.ends_with(RESULTS_CSV)
 }
 
 /// Writes options as a study file has them.

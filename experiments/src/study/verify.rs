@@ -8,12 +8,12 @@ use std::path::Path;
 use anyhow::ensure;
 
 use super::host::Host;
-use super::inputs;
 use super::lab::Lab;
 use super::plan::{Plan, Planned, Unit};
 use super::report::{Files, Manifest};
 use super::results::{Records, row_start, rows};
 use super::store::{Record, Store, key_of};
+use super::{inputs, stored};
 use crate::manifest::OwnPolicies;
 use crate::number::counted;
 use crate::output::RESULTS_CSV;
@@ -105,11 +105,14 @@ pub(crate) fn repeat(
         Some((unit.id.clone(), record?.only(|key| !has_all || keys.contains(key))))
     };
     let records: Records = units.iter().zip(ran).filter_map(as_then).collect();
-    Ok(Repetition {
-        outputs: (!is_sample).then(|| Files::of(&plan, &records, folder).outputs),
-        runs: of_runs(folder, &units, &records),
-        listed: manifest.outputs,
-    })
+    let is_repeated = |name: &str| !stored::is_derived_otherwise(&plan, name);
+    let (listed, derived) = manifest.outputs.into_iter().partition(|file| is_repeated(&file.name));
+    let outputs = (!is_sample).then(|| {
+        let mut outputs = Files::of(&plan, &records, folder).outputs;
+        outputs.retain(|file| is_repeated(&file.name));
+        outputs
+    });
+    Ok(Repetition { listed, outputs, derived, runs: of_runs(folder, &units, &records) })
 }
 
 /// Compares each run with its rows in `results.csv`.

@@ -41,7 +41,7 @@ fn has(program: &str) -> bool {
 }
 
 #[test]
-fn an_oracle_is_named_wherever_people_read_and_the_csv_files_keep_their_names() {
+fn an_oracle_is_named_wherever_people_read_and_the_results_keep_their_names() {
     let site =
         site(&format!("{QUEUES}seeds: 1\nlabels: {{ fcfs: First come, queue: Discipline }}"));
     let said = site.run("run study.yaml --out out");
@@ -57,7 +57,7 @@ fn an_oracle_is_named_wherever_people_read_and_the_csv_files_keep_their_names() 
         Vec::from_iter(site.rows(name).iter().map(|it| it[column].clone()))
     };
     assert_eq!(levels("out/summary.csv", "queue"), ["fcfs", "sjf"]);
-    assert_eq!(levels("out/wait_s-mean.csv", "x"), ["fcfs", "sjf"]);
+    assert_eq!(levels("out/wait_s-mean.csv", "x"), ["First come", "sjf (oracle)"]);
 }
 
 #[test]
@@ -115,18 +115,12 @@ seeds: 2
 policies: [best-fit, 'best-fit --queue sjf']
 cases: { queue: { about: a queue, run: replay, options: { trace: 'jobs:jobs.csv', cluster: '1:cpu=4' } } }
 ";
-    for statistics in ["", "statistics: paired\n"] {
-        let site = site(QUEUES);
-        site.write("suite.yaml", &format!("{suite}{statistics}"));
-        run_again_with_changed_runs(
-            &site,
-            "benchmark --suite suite.yaml --out out",
-            reword_warnings,
-        );
+    let site = site(QUEUES);
+    site.write("suite.yaml", suite);
+    run_again_with_changed_runs(&site, "benchmark --suite suite.yaml --out out", reword_warnings);
 
-        let page = site.read("out/index.html");
-        assert!(page.contains("Oracle (knows true run times): best-fit --queue sjf."), "{page}");
-    }
+    let page = site.read("out/index.html");
+    assert!(page.contains("Oracle (knows true run times): best-fit --queue sjf."), "{page}");
 }
 
 #[test]

@@ -48,7 +48,7 @@ fn of_study(site: &Site, policy: &str, like: &Metrics) -> Metrics {
 
 fn study(policies: &str) -> String {
     format!(
-        "run: replay\noptions: {{ trace: 'swf:log.swf', queue: easy, drain: true, warm-up: 0s }}\n\
+        "run: replay\noptions: {{ trace: 'swf:log.swf', queue: easy, drain: true, warm-up: 0s, average-until: end }}\n\
          vary: {{ policy: [{policies}] }}\nseeds: 1\n"
     )
 }
@@ -74,8 +74,9 @@ fn results_from_before_pools_were_shared_are_verified_on_single_processors() {
         site(&study("borg-hybrid").replace("queue: easy", "queue: easy, per-processor: true"));
     site.run("run study.yaml --out study");
     let (plan, manifest) = (site.read("study/plan.json"), site.read("study/manifest.json"));
-    let earlier =
-        plan.replace(r#""--per-processor","#, "").replace(r#""pools_by_value":true,"#, "");
+    let earlier = plan
+        .replace(r#""--per-processor","#, "")
+        .replace(r#""schema_version":2"#, r#""schema_version":1"#);
     let [now, then] = [&plan, &earlier].map(|it| experiments::output::sha256(it.as_bytes()));
     assert!(manifest.contains(&now) && !earlier.contains("--per-processor"));
     site.write("study/plan.json", &earlier);

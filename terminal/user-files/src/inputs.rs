@@ -50,12 +50,6 @@ impl Protection {
         inputs().protection_count += 1;
         Self(())
     }
-
-    /// Returns the paths of the protected files.
-    #[must_use]
-    pub fn paths(&self) -> Vec<PathBuf> {
-        inputs().paths.values().flatten().cloned().collect()
-    }
 }
 
 impl Drop for Protection {
