@@ -9,7 +9,7 @@ use anyhow::{Context, bail, ensure};
 use cell::queue::QueueSettings;
 use cell::spec::CellBuilder;
 use fauxmaster::run::Run;
-use replay::{Watch, Whole, replay_scenario};
+use replay::{Watch, Whole, replay_in_stretches};
 use scheduler::{Policy, mix};
 use traces::events::{Happened, TaskEventKind, TaskKey};
 use traces::history::{Act, ActEnd, Arrival, History, JobTerms, Life, Outside, What};
@@ -100,7 +100,7 @@ impl<'a> Predictor<'a> {
         scenario.queueing.settings = queue.clone();
         let history = self.history(workload, run.seed, &mut log)?;
         let whole = &mut Whole { history: &history, pause_every_us: None };
-        replay_scenario(whole, &run.options(custom)?, scenario, &mut log, None)?;
+        replay_in_stretches(whole, &run.options(custom)?, &scenario, &mut log, None)?;
         Ok(log)
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fauxmaster::measure::names::custom_quantity;
 use fauxmaster::measure::{Command, Quantity, quantity};
 use fauxmaster::metrics::{amount, distinct};
-use fauxmaster::units::Units;
+use fauxmaster::units::ColumnFormat;
 use replay::watch::Wait;
 use serde::Serialize;
 use serde_json::json;

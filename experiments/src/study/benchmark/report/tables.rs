@@ -1,6 +1,6 @@
 //! The tables for people.
 
-use fauxmaster::units::Units;
+use fauxmaster::units::ColumnFormat;
 use replay::metrics::Unit;
 
 use super::answers::{Answers, Measure, SAFETY_MEASURES};
