@@ -31,7 +31,7 @@ pub(crate) fn fidelity(
     // After Ctrl-C the work still has to remove its jobs and its cell.
     py.detach(move || _ = end.recv());
     let report = report?.map_err(wrong)?;
-    Ok((serde_json::to_string(report).map_err(wrong)?, report.text()))
+    Ok((serde_json::to_string(&report).map_err(wrong)?, report.text()))
 }
 
 pub(crate) fn serve(

@@ -65,9 +65,7 @@ def workload(quantiles: Quantiles, study: int, seed: int) -> pa.Table:
     )
 
 
-def differences(
-    out: Path, seeds: int, resample: bool, levels: dict[str, Any]
-) -> list[dict[str, Any]]:
+def differences(out: Path, seeds: int, resample: bool, levels: dict[str, Any]) -> list[dict[str, Any]]:
     """Run a study of one server, and return the differences of the later levels from the first."""
     with redirect_stderr(StringIO()):
         study = fm.study(

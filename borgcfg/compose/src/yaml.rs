@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
         };
         let is_text = event.tag().is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
         let value = match event.scalar() {
-            Some(("" | "~" | "null" | "Null" | "NULL", ScalarStyle::Plain)) if !is_text => {
+            Some(("" | "~" | "null" | "Null" | "NULL", ScalarStyle::Plain { .. })) if !is_text => {
                 Value::Null
             }
             Some((text, _)) => Value::Text(text.to_owned()),

@@ -2,7 +2,7 @@
 //! tasks ran. `cases/released/bf1e54f/README.md` says what happened on that machine.
 
 use std::fs;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use client::show;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::history::{LINES, Point};
 use crate::parts::{Resource, time};
@@ -12,7 +12,7 @@ use crate::parts::{Resource, time};
 const SIZE: u64 = 1_000;
 
 /// Renders points, of which the last is the present.
-pub(crate) fn chart(resource: &Resource, points: &[Point]) -> Markup {
+pub(crate) fn chart(resource: &Resource, points: &[Point]) -> Html {
     let (Some(first), Some(last)) = (points.first(), points.last()) else { return html! {} };
     let span_ms = last.at.since_ms(first.at).max(1);
     let values: Vec<_> = points.iter().map(|point| point.values(resource.of)).collect();

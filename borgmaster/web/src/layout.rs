@@ -3,7 +3,7 @@
 
 use cell::live::Timestamp;
 use client::show;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::Leadership;
 use crate::pages::{Page, View};
@@ -20,7 +20,7 @@ const SECTIONS: [(&str, &str); 5] = [
 ];
 
 /// Renders the shell. `others` are the pages to which it can fail over.
-pub(crate) fn shell(others: &[String]) -> Markup {
+pub(crate) fn shell(others: &[String]) -> Html {
     let main = html! {
         main #main tabindex="-1" { noscript { p { "This page needs JavaScript." } } }
         template #login {
@@ -38,7 +38,7 @@ pub(crate) fn whole(
     page: &Page,
     leadership: Leadership,
     others: &[String],
-) -> Markup {
+) -> Html {
     let cell = &view.snapshot.summary.cell.name;
     let top = html! {
         span.brand { "Cell " bdi { (cell) } }
@@ -71,7 +71,7 @@ fn notice(leadership: Leadership, now: Timestamp) -> String {
     }
 }
 
-fn document(title: &str, others: &[String], top: &Markup, main: &Markup) -> Markup {
+fn document(title: &str, others: &[String], top: &Html, main: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {

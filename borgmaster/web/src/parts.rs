@@ -3,7 +3,7 @@
 use cell::live::view::PhaseKind;
 use cell::live::{Amounts, Timestamp};
 use client::show;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::query::Query;
@@ -64,20 +64,20 @@ fn segment(name: &str) -> String {
     format!("{}{space}", utf8_percent_encode(name, IN_PATH))
 }
 
-pub(crate) fn job_link(name: &str) -> Markup {
+pub(crate) fn job_link(name: &str) -> Html {
     html! { a href={ "/job/" (segment(name)) } { (name) } }
 }
 
-pub(crate) fn task_link(job: &str, index: u32) -> Markup {
+pub(crate) fn task_link(job: &str, index: u32) -> Html {
     html! { a href={ "/task/" (segment(job)) "/" (index) } { (job) "/" (index) } }
 }
 
-pub(crate) fn machine_link(name: &str) -> Markup {
+pub(crate) fn machine_link(name: &str) -> Html {
     html! { a href={ "/machine/" (segment(name)) } { (name) } }
 }
 
 /// Renders a state as a word. Its colour only repeats that.
-pub(crate) fn badge(state: &show::Label) -> Markup {
+pub(crate) fn badge(state: &show::Label) -> Html {
     let class = match state.tone {
         show::Tone::Good => "good",
         show::Tone::Bad => "bad",
@@ -88,26 +88,27 @@ pub(crate) fn badge(state: &show::Label) -> Markup {
 }
 
 /// Renders a time in UTC, to the second.
-pub(crate) fn time(at: Timestamp) -> Markup {
+pub(crate) fn time(at: Timestamp) -> Html {
     let text = show::time(at);
     match (text.get(..10), text.get(11..19)) {
         (Some(day), Some(clock)) => html! { time { span.minor { (day) " " } (clock) } },
-        _ => text.render(),
+        _ => text.to_html(),
     }
 }
 
 /// Renders a share as a bar and a number.
-pub(crate) fn meter(percent: u64) -> Markup {
+pub(crate) fn meter(percent: u64) -> Html {
     html! { meter value=(percent) max="100" aria-hidden="true" {} span.share { (percent) "\u{a0}%" } }
 }
 
 /// Renders a list of terms and values, without those that have none.
-pub(crate) fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
-    html! { dl { @for (term, value) in facts { @if !value.0.is_empty() { dt { (term) } dd { (value) } } } } }
+pub(crate) fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Html)>) -> Html {
+    let facts = facts.into_iter().filter(|(_, value)| !value.clone().into_string().is_empty());
+    html! { dl { @for (term, value) in facts { dt { (term) } dd { (value) } } } }
 }
 
 /// Renders a command line of `borgcfg` whose last arguments are users' names.
-pub(crate) fn command(words: &str, names: &[&str]) -> Markup {
+pub(crate) fn command(words: &str, names: &[&str]) -> Html {
     let is_like_option = names.iter().any(|name| name.starts_with('-'));
     // A name has no NUL, which is all that cannot be quoted.
     let names = shlex::try_join(names.iter().copied()).unwrap_or_default();
@@ -116,7 +117,7 @@ pub(crate) fn command(words: &str, names: &[&str]) -> Markup {
 }
 
 /// Renders the commands that change what a page shows.
-pub(crate) fn commands<'a>(commands: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
+pub(crate) fn commands<'a>(commands: impl IntoIterator<Item = (&'a str, Html)>) -> Html {
     html! { h2 { "Commands" } (facts(commands)) }
 }
 
@@ -125,22 +126,16 @@ pub(crate) fn phase_names() -> [&'static str; PhaseKind::ALL.len()] {
 }
 
 /// Renders a form that filters a list.
-pub(crate) fn filters(fields: &[Markup]) -> Markup {
+pub(crate) fn filters(fields: &[Html]) -> Html {
     html! { form.filters role="search" { @for it in fields { (it) } button { "Filter" } } }
 }
 
-pub(crate) fn input(query: &Query, label: &str, name: &str) -> Markup {
+pub(crate) fn input(query: &Query, label: &str, name: &str) -> Html {
     html! { label { (label) input type="search" name=(name) value=[query.text(name)] size="14"; } }
 }
 
 /// Renders a choice whose first option is the one without a parameter.
-pub(crate) fn select(
-    query: &Query,
-    label: &str,
-    name: &str,
-    first: &str,
-    values: &[&str],
-) -> Markup {
+pub(crate) fn select(query: &Query, label: &str, name: &str, first: &str, values: &[&str]) -> Html {
     html! {
         label { (label) select name=(name) aria-label=(label) {
             option value="" { (first) }
@@ -152,7 +147,7 @@ pub(crate) fn select(
 }
 
 /// Says that an answer is being worked out, for which the script asks again soon.
-pub(crate) fn coming() -> Markup {
+pub(crate) fn coming() -> Html {
     html! { p.no.coming { "Loading…" } }
 }
 
@@ -162,10 +157,10 @@ mod tests {
 
     #[test]
     fn names_stay_text_in_links_and_commands() {
-        let link = job_link("<b>\"#%").0;
+        let link = job_link("<b>\"#%").into_string();
         assert_eq!(link, r#"<a href="/job/%3Cb%3E%22%23%25">&lt;b&gt;&quot;#%</a>"#);
-        assert!(task_link("..", 1).0.contains(r#""/task/..%20/1""#));
-        assert!(command("kill", &["$(x);"]).0.contains(">borgcfg kill '$(x);'<"));
-        assert!(command("kill", &["--all"]).0.contains(">borgcfg kill -- --all<"));
+        assert!(task_link("..", 1).into_string().contains(r#""/task/..%20/1""#));
+        assert!(command("kill", &["$(x);"]).into_string().contains(">borgcfg kill '$(x);'<"));
+        assert!(command("kill", &["--all"]).into_string().contains(">borgcfg kill -- --all<"));
     }
 }

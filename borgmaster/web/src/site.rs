@@ -11,7 +11,7 @@ use cell::live::view::{Queue, Why};
 use client::show;
 use hyper::Method;
 use hyper::header::{self, HeaderValue};
-use maud::Markup;
+use maud::Html;
 use monitoring::http::{self, Request, Response, StatusCode};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
@@ -216,7 +216,7 @@ fn stopping() -> Response {
     http::plain(StatusCode::SERVICE_UNAVAILABLE, "this replica is stopping")
 }
 
-fn document(markup: Markup, others: &[String]) -> Response {
+fn document(markup: Html, others: &[String]) -> Response {
     let probes: String = others.iter().map(|origin| format!(" {origin}/healthz")).collect();
     let policy = format!(
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'{probes}; \

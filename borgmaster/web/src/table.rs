@@ -1,7 +1,7 @@
 //! Tables, sorted and paged by the parameters `sort` and `page`. Only the rows of one page are rendered.
 
 use client::show::grouped;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::query::{Problem, Query};
 
@@ -63,8 +63,8 @@ impl<'a, T> Column<'a, T> {
 pub(crate) fn plain(
     caption: &str,
     columns: &[Column<'_>],
-    rows: impl IntoIterator<Item = Vec<Markup>>,
-) -> Markup {
+    rows: impl IntoIterator<Item = Vec<Html>>,
+) -> Html {
     let head = html! { @for it in columns { th class=[it.class()] { (it.title) } } };
     frame(caption, columns, &head, rows.into_iter().collect())
 }
@@ -76,8 +76,8 @@ pub(crate) fn paged<T>(
     columns: &[Column<'_, T>],
     usual: &str,
     items: &[T],
-    row: impl Fn(&T) -> Vec<Markup>,
-) -> Result<Markup, Problem> {
+    row: impl Fn(&T) -> Vec<Html>,
+) -> Result<Html, Problem> {
     let sort = query.text("sort").unwrap_or(usual);
     let (title, is_descending) = sort.strip_prefix('-').map_or((sort, false), |it| (it, true));
     let key = columns.iter().find(|it| it.title == title).and_then(|it| it.key.as_ref());
@@ -120,7 +120,7 @@ pub(crate) fn page_number(query: &Query) -> Result<usize, Problem> {
     Ok(usize::try_from(query.number("page")?.unwrap_or(1)).unwrap_or(usize::MAX).max(1))
 }
 
-pub(crate) fn pager(previous: Option<String>, next: Option<String>) -> Markup {
+pub(crate) fn pager(previous: Option<String>, next: Option<String>) -> Html {
     html! {
         @if previous.is_some() || next.is_some() {
             nav.pager aria-label="Pages" {
@@ -147,12 +147,7 @@ fn window(mut keys: Vec<(Key<'_>, usize)>, is_descending: bool, first: usize) ->
     keys[first..].iter().map(|&(_, at)| at).collect()
 }
 
-fn frame<T>(
-    caption: &str,
-    columns: &[Column<'_, T>],
-    head: &Markup,
-    rows: Vec<Vec<Markup>>,
-) -> Markup {
+fn frame<T>(caption: &str, columns: &[Column<'_, T>], head: &Html, rows: Vec<Vec<Html>>) -> Html {
     let classes: Vec<Option<String>> = columns.iter().map(Column::class).collect();
     html! {
         @if rows.is_empty() { p.no { (caption) } } @else {
@@ -171,7 +166,7 @@ fn frame<T>(
 
 /// Makes a row of values that can be rendered.
 macro_rules! row {
-    ($($cell:expr),+ $(,)?) => { vec![$(maud::Render::render(&$cell)),+] };
+    ($($cell:expr),+ $(,)?) => { vec![$(maud::ToHtml::to_html(&$cell)),+] };
 }
 pub(crate) use row;
 

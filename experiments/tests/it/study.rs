@@ -76,7 +76,7 @@ fn differences_are_paired_by_seed_and_the_same_on_any_number_of_threads() {
         pairs.map(|(own, base)| number(own, "value") - number(base, "value")).collect();
     let (expected, found) =
         (fauxmaster::stats::difference_of(&paired), having(&differences, &of("random-fit"))[0]);
-    assert!(!expected.constant);
+    assert!(paired.iter().any(|&difference| difference != paired[0]));
     assert!((number(found, "low") - expected.interval.unwrap().low).abs() < 1e-6, "{found:?}");
     assert_eq!(
         [&found["baseline"], &found["seeds"], &found["covers"]],

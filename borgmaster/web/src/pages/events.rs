@@ -4,7 +4,7 @@ use cell::MachineId;
 use cell::borglet::ExitCause;
 use cell::live::view::describe::ExtendedEvent;
 use cell::live::{DeathCause, Event, State, TaskStep, What};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Page, View};
 use crate::parts::{filters, input, job_link, machine_link, select, task_link, time};
@@ -94,7 +94,7 @@ pub(super) fn latest(
     view: &View<'_>,
     filter: &[(&str, &str)],
     is_wanted: impl Fn(&Event) -> bool,
-) -> Markup {
+) -> Html {
     let mut events = view.snapshot.events.newest_first().filter(|it| is_wanted(it));
     let shown: Vec<&ExtendedEvent> = events.by_ref().take(LATEST_COUNT).collect();
     html! {
@@ -105,7 +105,7 @@ pub(super) fn latest(
     }
 }
 
-fn kept(view: &View<'_>) -> Markup {
+fn kept(view: &View<'_>) -> Html {
     html! {
         @if let Some(oldest) = view.snapshot.events.oldest() {
             p.no.note { "This replica's event history begins at " (time(oldest.at)) " UTC." }
@@ -113,7 +113,7 @@ fn kept(view: &View<'_>) -> Markup {
     }
 }
 
-fn list(state: &State, events: &[&ExtendedEvent]) -> Markup {
+fn list(state: &State, events: &[&ExtendedEvent]) -> Html {
     let columns =
         [Column::text("time (UTC)"), Column::prose("event"), Column::text("machine").minor()];
     let of_event = |event: &&ExtendedEvent| {
@@ -125,7 +125,7 @@ fn list(state: &State, events: &[&ExtendedEvent]) -> Markup {
 }
 
 /// Renders the description of an event, with the name at its head as a link.
-pub(super) fn linked(state: &State, event: &ExtendedEvent) -> Markup {
+pub(super) fn linked(state: &State, event: &ExtendedEvent) -> Html {
     let subject = match (&event.what, job_of(event), machine_of(event)) {
         (What::Task { job, task, .. }, ..) => task_link(job, task.index),
         (_, Some(job), _) => job_link(job),

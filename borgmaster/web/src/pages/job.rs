@@ -4,7 +4,7 @@ use cell::live::Phase;
 use cell::live::view::{Filter, JobStatus, Paging, PhaseKind};
 use cell::{Band, JobKind, TaskId};
 use client::show::{self, grouped};
-use maud::{Markup, Render as _, html};
+use maud::{Html, ToHtml as _, html};
 
 use super::{Page, View, events, tasks};
 use crate::parts::{badge, command, commands, facts, job_link, phase_names, task_link, time};
@@ -59,21 +59,21 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
     Ok(Page { title: format!("{kind} {name}"), section: "/jobs", body })
 }
 
-fn about(view: &View<'_>, job: &JobStatus) -> Markup {
+fn about(view: &View<'_>, job: &JobStatus) -> Html {
     let ago = |at| html! { (time(at)) " UTC, " (show::since(at, view.now)) " ago" };
     facts([
         ("User", html! { a href=(address("/jobs", [("user", &*job.user)])) { (job.user) } }),
         ("Priority", html! { (job.priority.get()) ", " (job.band().name()) " band" }),
-        ("Version", job.version.render()),
+        ("Version", job.version.to_html()),
         ("Submitted", ago(job.submitted_at)),
         ("Ended", job.ended.map(|(at, _)| ago(at)).unwrap_or_default()),
         ("Waits for", html! { @for other in &job.waits_for { (job_link(other)) " " } }),
-        ("Autoscaled", job.autoscaled.join(", ").render()),
+        ("Autoscaled", job.autoscaled.join(", ").to_html()),
         ("User's quota", quota(view, job)),
     ])
 }
 
-fn quota(view: &View<'_>, job: &JobStatus) -> Markup {
+fn quota(view: &View<'_>, job: &JobStatus) -> Html {
     let filter = Filter { user: Some(job.user.clone()), ..Filter::default() };
     let quotas = view.snapshot.state.list_quotas(&filter, &Paging { limit: u32::MAX, after: None });
     let quota = quotas.items.into_iter().find(|it| it.band == job.band() && it.band != Band::Free);
@@ -84,7 +84,7 @@ fn quota(view: &View<'_>, job: &JobStatus) -> Markup {
     }
 }
 
-fn spec(view: &View<'_>, name: &str, owner: &str) -> Markup {
+fn spec(view: &View<'_>, name: &str, owner: &str) -> Html {
     let job = view.snapshot.state.job(name).filter(|_| view.snapshot.may_read(view.user, owner));
     let Some(job) = job else {
         return html! { p.no { "The spec is visible only to " bdi { (owner) } " and to users with the permission read-all or any-job." } };
@@ -99,7 +99,7 @@ fn spec(view: &View<'_>, name: &str, owner: &str) -> Markup {
     }
 }
 
-fn changes(job: &JobStatus) -> Markup {
+fn changes(job: &JobStatus) -> Html {
     let name = &*job.name;
     let if_active = |is_useful: bool, words, names: &[&str]| {
         if is_useful && job.ended.is_none() {

@@ -4,7 +4,7 @@ use cell::live::view::MachineStatus;
 use cell::live::{Amounts, Health};
 use cell::{MachineId, TaskId};
 use client::show::{self, count};
-use maud::{Markup, Render as _, html};
+use maud::{Html, ToHtml as _, html};
 
 use super::events::{self, Kind};
 use super::{Page, View, tasks};
@@ -43,12 +43,12 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
         }
         (resources(view, id))
         (facts([
-            ("Free for production", show::room(&show::least(limits, reservations)).render()),
-            ("Free for others", show::room(reservations).render()),
-            ("Borglet", machine.address.render()),
-            ("Rack", record.spec.rack.clone().unwrap_or_default().render()),
-            ("Power domain", record.spec.power.clone().unwrap_or_default().render()),
-            ("Attributes", attributes.collect::<Vec<_>>().join(", ").render()),
+            ("Free for production", show::room(&show::least(limits, reservations)).to_html()),
+            ("Free for others", show::room(reservations).to_html()),
+            ("Borglet", machine.address.to_html()),
+            ("Rack", record.spec.rack.clone().unwrap_or_default().to_html()),
+            ("Power domain", record.spec.power.clone().unwrap_or_default().to_html()),
+            ("Attributes", attributes.collect::<Vec<_>>().join(", ").to_html()),
         ]))
         h2 { "Tasks" }
         (tasks::list(view, ids.into_iter())?)
@@ -65,7 +65,7 @@ pub(super) fn page(view: &View<'_>, name: &str) -> Result<Page, Problem> {
 }
 
 /// Renders a machine's state, without the reason for a closure.
-pub(super) fn state_badge(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Markup {
+pub(super) fn state_badge(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Html {
     let state = &view.snapshot.state;
     badge(&show::machine_label(
         machine,
@@ -86,7 +86,7 @@ fn removed(view: &View<'_>, name: &str) -> Result<Page, Problem> {
     Ok(Page { title: format!("Machine {name}"), section: "/machines", body })
 }
 
-fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Markup> {
+fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Html> {
     let (state, summary) = (&view.snapshot.state, &view.snapshot.summary);
     let mut all = Vec::new();
     match machine.health {
@@ -151,7 +151,7 @@ fn findings(view: &View<'_>, id: MachineId, machine: &MachineStatus) -> Vec<Mark
     all
 }
 
-fn resources(view: &View<'_>, id: MachineId) -> Markup {
+fn resources(view: &View<'_>, id: MachineId) -> Html {
     let snapshot = view.snapshot;
     let capacity = Amounts::of_capacity(&snapshot.state.cell().machine(id).capacity);
     let load = snapshot.summary.machines[id.index()];
@@ -165,7 +165,7 @@ fn resources(view: &View<'_>, id: MachineId) -> Markup {
     ];
     let of_resource = |it: Resource| {
         let share = |part| html! { (it.text(&part)) span.minor { " " (meter(it.percent(&part, &capacity))) } };
-        let usage = if is_heard && it.is_measured { share(load.usage) } else { "–".render() };
+        let usage = if is_heard && it.is_measured { share(load.usage) } else { "–".to_html() };
         row![it.title, it.text(&capacity), share(load.limit), share(load.reservation), usage]
     };
     table::plain("Resources", &columns, Resource::all_of(&capacity).map(of_resource))

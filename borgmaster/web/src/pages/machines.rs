@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use cell::MachineId;
 use cell::live::{Amounts, Health, MachineRecord};
 use client::show::{self, count, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::machine::state_badge;
 use super::{Page, View};
@@ -84,7 +84,7 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
 
 /// Renders the map. Its data has an item for each `MachineId`, which is all that the script knows of a machine: a
 /// percentage, with `d` if it is drained, `x` if it is not up, nothing if it is left out.
-fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Markup, Problem> {
+fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Html, Problem> {
     let View { query, snapshot, .. } = view;
     let is_by_value = query.choice("order", &ORDERS)? == Some(1);
     let chosen = query.number("chosen")?.and_then(|at| ids.iter().find(|id| u64::from(id.0) == at));
@@ -129,7 +129,7 @@ fn map(view: &View<'_>, measure: &Measure, ids: &[MachineId]) -> Result<Markup, 
     })
 }
 
-fn list(view: &View<'_>, ids: &[MachineId]) -> Result<Markup, Problem> {
+fn list(view: &View<'_>, ids: &[MachineId]) -> Result<Html, Problem> {
     let (snapshot, state) = (&**view.snapshot, &view.snapshot.state);
     let name = |id: &MachineId| &*state.cell().machine(*id).name;
     let trouble = |id: &MachineId| match state.machine_at(*id) {

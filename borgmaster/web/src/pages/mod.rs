@@ -13,7 +13,7 @@ mod tasks;
 use std::sync::Arc;
 
 use cell::live::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use monitoring::http::StatusCode;
 pub(crate) use task::{OutputKey, WhyKey};
 
@@ -39,7 +39,7 @@ pub(crate) struct Page {
     pub title: String,
     /// Path of the section of the navigation that it belongs to.
     pub section: &'static str,
-    pub body: Markup,
+    pub body: Html,
 }
 
 pub(crate) async fn route(view: &View<'_>, path: &[&str]) -> (StatusCode, Page) {

@@ -3,7 +3,7 @@
 use cell::live::view::PhaseKind;
 use cell::{Band, TaskId};
 use client::show::{self, count, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::events::{self, Kind};
 use super::{Page, View};
@@ -54,7 +54,7 @@ pub(super) fn page(view: &View<'_>) -> Result<Page, Problem> {
 }
 
 /// Lists what needs attention, the gravest first.
-fn findings(view: &View<'_>) -> Vec<Markup> {
+fn findings(view: &View<'_>) -> Vec<Html> {
     let (state, summary) = (&view.snapshot.state, &view.snapshot.summary);
     let cell = &summary.cell;
     let link = |id: TaskId| task_link(state.job_at(id.job).name(), id.position);
@@ -96,7 +96,7 @@ fn findings(view: &View<'_>) -> Vec<Markup> {
     all
 }
 
-fn bands(view: &View<'_>) -> Markup {
+fn bands(view: &View<'_>) -> Html {
     let columns = [
         Column::text("band"),
         Column::number("running"),

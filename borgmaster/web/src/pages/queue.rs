@@ -6,7 +6,7 @@ use std::time::Duration;
 use borgmaster_core::ask;
 use cell::live::view::{Queue, QueuedJob};
 use client::show::{self, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::task::spawn_blocking;
 
 use super::{Page, SEED, View};
@@ -43,7 +43,7 @@ pub(super) async fn page(view: &View<'_>) -> Result<Page, Problem> {
     Ok(Page { title: "Batch queue".to_owned(), section: "/queue", body })
 }
 
-fn list(view: &View<'_>, queue: &Queue) -> Result<Markup, Problem> {
+fn list(view: &View<'_>, queue: &Queue) -> Result<Html, Problem> {
     type Row<'a> = (u64, &'a QueuedJob);
     let rows: Vec<Row<'_>> = (1..).zip(&queue.jobs).collect();
     let columns: [Column<'_, Row<'_>>; 9] = [

@@ -13,7 +13,7 @@ use cell::live::view::{PhaseKind, TaskStatus, Why, describe_death, describe_exit
 use cell::live::{Amounts, TaskStep, Timestamp, What};
 use cell::{Host, JobKind, MachineId, TaskId};
 use client::show::{self, count, grouped};
-use maud::{Markup, Render as _, html};
+use maud::{Html, ToHtml as _, html};
 use proto::node::LogsQuery;
 use tokio::task::spawn_blocking;
 
@@ -128,13 +128,13 @@ async fn why(view: &View<'_>, key: TaskKey, task: &TaskStatus) -> Option<Arc<Why
 }
 
 /// Renders the lines of `borgcfg why`.
-fn explanation(why: &Why) -> Markup {
+fn explanation(why: &Why) -> Html {
     let text = show::why(why);
     let (head, rest) = text.split_once('\n').unwrap_or((&text, ""));
     html! { h2 { (head) } @if !rest.is_empty() { p { (rest) } } }
 }
 
-fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
+fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Html {
     let limit = Amounts::of(&task.limit);
     let reservation = Amounts::of(&task.reservation.unwrap_or(task.limit));
     let usage = view.snapshot.usage_of(id);
@@ -168,7 +168,7 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
         ("Alloc", alloc.unwrap_or_default()),
         (
             "Array id",
-            ArrayIds::of(&job.spec).get(id.position).map(|id| id.render()).unwrap_or_default(),
+            ArrayIds::of(&job.spec).get(id.position).map(|id| id.to_html()).unwrap_or_default(),
         ),
         (
             "Last run",
@@ -177,7 +177,7 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
         ("CPU", resource(CPU)),
         ("Memory", resource(RAM)),
         ("GPU", html! { @if limit.gpu_milli > 0 { (GPU.text(&limit)) } }),
-        ("Ports", ports.join(", ").render()),
+        ("Ports", ports.join(", ").to_html()),
         (
             "Failures",
             html! { @if task.failures > 0 { (grouped(task.failures)) " since it last ran well" } },
@@ -185,7 +185,7 @@ fn about(view: &View<'_>, id: TaskId, task: &TaskStatus) -> Markup {
     ])
 }
 
-fn last_run(run: &LastRunStatus) -> Markup {
+fn last_run(run: &LastRunStatus) -> Html {
     html! {
         "on " (machine_link(&run.machine))
         @if let Some(ms) = run.run_time_ms { " for " (show::run_time(ms)) }
@@ -247,7 +247,7 @@ fn history(
     runs: &[Run],
     shown: Option<Incarnation>,
     is_alloc: bool,
-) -> Markup {
+) -> Html {
     let columns = [
         Column::text("placement"),
         Column::text("machine"),
@@ -279,7 +279,7 @@ fn history(
 }
 
 /// Names the files to which the task writes instead of its log, for those who may read its job's spec.
-fn output_files(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
+fn output_files(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Html {
     let state = &view.snapshot.state;
     let job = state.job_at(id.job);
     let machine = run.map(|run| state.cell().machine(run.machine).name.as_str());
@@ -289,7 +289,7 @@ fn output_files(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
     html! { @if let Some(text) = text { p { "The task " (text) } } }
 }
 
-async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
+async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Html {
     let state = &view.snapshot.state;
     let (name, key, owner) = (state.task_name(id), state.key(id), &state.job_at(id.job).spec.user);
     if !view.snapshot.may_read(view.user, owner) {
@@ -339,7 +339,7 @@ async fn logs(view: &View<'_>, id: TaskId, run: Option<&Run>) -> Markup {
     }
 }
 
-fn changes(task: &TaskStatus, is_alloc: bool) -> Markup {
+fn changes(task: &TaskStatus, is_alloc: bool) -> Html {
     let name = &*task.name;
     let has_ended =
         matches!(task.phase, PhaseKind::Finished | PhaseKind::Failed | PhaseKind::Killed);

@@ -5,7 +5,7 @@ use cell::live::Phase;
 use cell::live::view::script::ArrayIds;
 use cell::live::view::{JobStatus, PhaseKind};
 use client::show::{self, grouped};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::View;
 use crate::parts::{badge, machine_link, task_link};
@@ -13,10 +13,7 @@ use crate::query::Problem;
 use crate::table::{self, Column, row};
 
 /// Renders tasks, which are in the order that their first column sorts by.
-pub(super) fn list(
-    view: &View<'_>,
-    tasks: impl Iterator<Item = TaskId>,
-) -> Result<Markup, Problem> {
+pub(super) fn list(view: &View<'_>, tasks: impl Iterator<Item = TaskId>) -> Result<Html, Problem> {
     let View { snapshot, now, .. } = view;
     let state = &snapshot.state;
     type Row = (u64, TaskId);
