@@ -76,7 +76,7 @@ fn is_generated(trace: &TraceName) -> bool {
     [Steady::PREFIX, Spec::PREFIX].iter().any(|prefix| trace.without_options().starts_with(prefix))
 }
 
-/// Does the same as [`traces::load`], also for a moment of a generated trace.
+/// Does the same as [`traces::load()`], also for a moment of a generated trace.
 ///
 /// # Errors
 /// As that does.

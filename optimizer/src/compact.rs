@@ -235,7 +235,7 @@ struct Trial {
 /// trials.
 ///
 /// # Errors
-/// As in [`fauxmaster::compact`], but [`WorkloadDoesNotFit`] if the workload does not fit; or if the
+/// As in [`fauxmaster::compact()`], but [`WorkloadDoesNotFit`] if the workload does not fit; or if the
 /// certificates cannot be written.
 pub fn improve<'a>(
     trace: &Trace,

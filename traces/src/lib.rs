@@ -1,6 +1,6 @@
 //! Readers of cluster traces and cell files.
 //!
-//! [`load`] takes a source, `FORMAT:PATH` or the name of a bundled trace, and returns a [`Trace`]:
+//! [`load()`] takes a source, `FORMAT:PATH` or the name of a bundled trace, and returns a [`Trace`]:
 //! the [`cell::Cell`] as it stood at one moment, a hash of the input files, and the [`Doctor`]'s
 //! report on everything odd in them. Reading is strict by default: the first wrong row is an error
 //! that names file, line and field. A lenient reader skips such rows and counts them.

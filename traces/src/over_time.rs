@@ -21,7 +21,7 @@ pub(crate) const ONLY_TABLES: &str =
 /// Reads what happened from outside in the trace that `source` names.
 ///
 /// # Errors
-/// As [`load`](crate::load), and if the trace does not say when its tasks came.
+/// As [`load`](crate::load()), and if the trace does not say when its tasks came.
 pub fn history(
     source: &str,
     options: ReadOptions,

@@ -62,7 +62,7 @@ pub struct BatchPlan {
 
 impl Batch {
     /// Returns the tasks of each gang that the master has left waiting, if the policy weighs losses. A plan may start
-    /// these gangs too. This is unstable.
+    /// these gangs too.
     #[must_use]
     pub fn gangs(&self) -> Vec<Vec<TaskId>> {
         self.gangs.clone()

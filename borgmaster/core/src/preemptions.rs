@@ -80,7 +80,7 @@ impl Decision {
     }
 }
 
-/// The decision that ended one placement of a task. This is unstable.
+/// The decision that ended one placement of a task.
 #[derive(Clone, Debug)]
 pub struct PreemptionNote {
     pub(crate) incarnation: Incarnation,
@@ -211,7 +211,7 @@ impl Preemptions {
 }
 
 impl Core {
-    /// Returns the latest decision of this leader to preempt the task `JOB/INDEX`. This is unstable.
+    /// Returns the latest decision of this leader to preempt the task `JOB/INDEX`.
     #[must_use]
     pub fn preemption_of(&self, task: &str) -> Option<PreemptionNote> {
         let key = self.state.key(self.state.task_named(task)?);

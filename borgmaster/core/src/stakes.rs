@@ -55,7 +55,7 @@ impl LiveStakes {
     }
 }
 
-/// Lets the passes on an occupancy read the stakes of a state, as the leader's passes do. This is unstable.
+/// Lets the passes on an occupancy read the stakes of a state, as the leader's passes do.
 #[must_use]
 pub fn with_stakes(
     mut occupancy: Occupancy,

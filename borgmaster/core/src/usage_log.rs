@@ -252,7 +252,7 @@ impl UsageLog {
 }
 
 impl Core {
-    /// Returns the past usage of jobs; `None` unless this replica leads, and the policy reads usage. This is unstable.
+    /// Returns the past usage of jobs; `None` unless this replica leads, and the policy reads usage.
     #[must_use]
     pub fn usage_history(&self) -> Option<Arc<dyn UsageHistory>> {
         Some(self.leader.as_ref()?.usage_log.history.clone()?)

@@ -22,19 +22,19 @@ pub struct Live {
     /// Positions of the disruption budgets that let a pod be evicted which is not ready, whatever else they allow.
     #[serde(default)]
     pub budgets_evicting_unready: BTreeSet<usize>,
-    /// By name, the nodes that are protected or have attach limits. This is unstable.
+    /// By name, the nodes that are protected or have attach limits.
     #[serde(default)]
     pub drained_nodes: BTreeMap<String, DrainedNode>,
-    /// By name, `status.capacity` of the nodes that state it. This is unstable.
+    /// By name, `status.capacity` of the nodes that state it.
     #[serde(default)]
     pub node_capacities: BTreeMap<String, Amounts>,
-    /// For each `DaemonSet/NAMESPACE/NAME`, its pod before that is pinned to a node. This is unstable.
+    /// For each `DaemonSet/NAMESPACE/NAME`, its pod before that is pinned to a node.
     #[serde(default)]
     pub daemon_sets: BTreeMap<String, Pod>,
-    /// The controllers whose replicas keep running. This is unstable.
+    /// The controllers whose replicas keep running.
     #[serde(default)]
     pub services: Vec<ReplicatedService>,
-    /// What changes over time, if the cluster was recorded. This is unstable.
+    /// What changes over time, if the cluster was recorded.
     #[serde(default)]
     pub recording: Option<super::recording::Recording>,
 }
@@ -60,7 +60,7 @@ pub struct LivePod {
     /// Whether the pod reports that it is not ready.
     #[serde(default)]
     pub is_unready: bool,
-    /// What evicting the pod would do. This is unstable.
+    /// What evicting the pod would do.
     #[serde(default)]
     pub eviction: Eviction,
 }
@@ -98,7 +98,7 @@ impl Volume {
         (super::REGION, super::REGION),
     ];
 
-    /// Whether a node matches the volume's node affinity. This is unstable.
+    /// Whether a node matches the volume's node affinity.
     #[must_use]
     pub fn has_affinity_to(&self, node: &super::Node) -> bool {
         self.affinity

@@ -103,21 +103,21 @@ impl RecordedBudget {
 }
 
 impl Cell {
-    /// Returns the facts over time, if the cell is the recording of a Kubernetes cluster. This is unstable.
+    /// Returns the facts over time, if the cell is the recording of a Kubernetes cluster.
     #[inline]
     #[must_use]
     pub fn kube_recording(&self) -> Option<&Recording> {
         self.kube.as_ref()?.live.recording.as_ref()
     }
 
-    /// Returns what decides about the eviction of a recorded pod. This is unstable.
+    /// Returns what decides about the eviction of a recorded pod.
     #[inline]
     #[must_use]
     pub fn recorded_spec(&self, task: TaskId) -> Option<&RecordedSpec> {
         self.kube_recording()?.specs.get(self.kube.as_ref()?.live.pods.get(&task)?.spec)
     }
 
-    /// Whether a task is a recorded pod that comes and goes with its node. This is unstable.
+    /// Whether a task is a recorded pod that comes and goes with its node.
     #[inline]
     #[must_use]
     pub fn is_daemon(&self, task: TaskId) -> bool {
@@ -126,7 +126,7 @@ impl Cell {
 }
 
 impl Objects {
-    /// Adds the pods of a new last job, whose tasks are copies of those at these positions of another job. This is unstable.
+    /// Adds the pods of a new last job, whose tasks are copies of those at these positions of another job.
     pub fn copy_job(&mut self, job: JobId, positions: impl Iterator<Item = u32>) {
         let new_job = JobId::from_index(self.pods.len());
         self.pods.push(self.pods[job.index()].clone());

@@ -154,7 +154,7 @@ pub enum Mutation {
 /// may be chance, such as another service that is not there yet.
 pub const UPDATE_FAILURES_MAX: u32 = 3;
 
-/// The jobs of a state at one time, for a thread that needs nothing else of the state. This is unstable.
+/// The jobs of a state at one time, for a thread that needs nothing else of the state.
 #[derive(Clone, Debug)]
 pub struct JobRecords(CowChunks<Option<JobRecord>>);
 
@@ -427,7 +427,7 @@ impl State {
         self.jobs[slot.index()].as_ref().expect("a job has the slot")
     }
 
-    /// Returns the records of all jobs as they are now. It copies none of them. This is unstable.
+    /// Returns the records of all jobs as they are now. It copies none of them.
     #[must_use]
     pub fn job_records(&self) -> JobRecords {
         JobRecords(self.jobs.clone())

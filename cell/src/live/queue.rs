@@ -111,7 +111,7 @@ impl State {
             || self.queue.settings.discipline.is_some() && self.obeys_discipline(slot)
     }
 
-    /// Returns whether a scheduler outside of the master may place a job's tasks. This is unstable.
+    /// Returns whether a scheduler outside of the master may place a job's tasks.
     ///
     /// Such a scheduler knows neither the order of a discipline nor its reservations. From version 6 of the rules on, it
     /// may start a gang if the queue has no discipline. The state does not check a gang's rack or its growth, so gangs

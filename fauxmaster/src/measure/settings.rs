@@ -1,7 +1,7 @@
 //! The settings of a run as they take effect: its options with all defaults, and what its policy brings with it.
 //!
 //! A study compares these to name the differences that its author did not ask for. A new option of a replay is among
-//! the settings without a change here. Only a rule that a policy can bring by itself needs a line in [`of_policy`].
+//! the settings without a change here. Only a rule that a policy can bring by itself needs a line in `of_policy`.
 
 use std::collections::BTreeMap;
 

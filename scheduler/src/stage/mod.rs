@@ -4,16 +4,16 @@
 //! | stage | decides | implementations |
 //! |---|---|---|
 //! | `dispatch::Dispatch` | when an arriving job is decided, in simulated time | one server, Omega's schedulers |
-//! | [`Admit`] | when a task joins the queue | hooks |
-//! | [`Order`] | whose turn it is | `QueueOrder`, [`Ordering`], hooks; for whole jobs, a `queue::Discipline` |
-//! | [`Place`] | the host | `pass`, `kube_pass`, an external kube-scheduler |
-//! | [`Victims`] | who makes room | a [`Preemption`] rule or a hook; without one, the objective in `loss`, or the rules of the [`Place`] stage |
+//! | `Admit` | when a task joins the queue | hooks |
+//! | `Order` | whose turn it is | `QueueOrder`, [`Ordering`], hooks; for whole jobs, a `queue::Discipline` |
+//! | `Place` | the host | `pass`, `kube_pass`, an external kube-scheduler |
+//! | `Victims` | who makes room | a [`Preemption`] rule or a hook; without one, the objective in `loss`, or the rules of the `Place` stage |
 //! | `session::Improve` | better decisions than those of the pass | the optimizer's search |
 //! | `maintain::Maintain` | reservations, migrations, limits and numbers of running tasks | hooks, the autoscaler |
-//! | `migration` | which tasks move, so that one that fits nowhere can start | the same for every [`Place`] stage |
+//! | `migration` | which tasks move, so that one that fits nowhere can start | the same for every `Place` stage |
 //! | `provision` | which machines are rented and returned | three cluster autoscalers, a hook |
 //!
-//! A stage is made for one run, so it may keep state. With [`Listen`] it hears of arrivals, starts and ends.
+//! A stage is made for one run, so it may keep state. With `Listen` it hears of arrivals, starts and ends.
 
 mod advice;
 mod events;

@@ -5,7 +5,7 @@
 //! they are complete, so that nobody reads half a table.
 //!
 //! Amounts are shares of the largest machine, or of Google's if that is larger. What the tables cannot hold is in the
-//! [workload file](crate::google_2011::workload_file) beside them.
+//! workload file beside them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

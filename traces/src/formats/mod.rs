@@ -1,4 +1,4 @@
-//! The formats. A new one is a file here and a line in [`ALL`].
+//! The formats. A new one is a file here and a line in `ALL`.
 
 pub mod alibaba_2018;
 mod alibaba_2020;

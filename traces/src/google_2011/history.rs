@@ -9,7 +9,7 @@
 //!   that is a restart, unless its machine had just left the cell.
 //! - Any other KILL comes from outside, and a later SUBMIT begins another life.
 //!
-//! [`kinship`](super::kinship) finds the jobs whose end kills other jobs.
+//! `kinship` finds the jobs whose end kills other jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

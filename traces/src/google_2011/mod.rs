@@ -2,16 +2,16 @@
 //!
 //! In: a folder with the original tables `machine_events` and `task_events`, gzip or plain, in any
 //! number of parts. Out: the cell as it stood at time 0 ("before the trace"), and the doctor's
-//! findings in *all* rows. [`event`] reads rows as typed events, [`stream`] puts them in order,
-//! [`audit`] checks them, and [`time_zero`] folds them into a state.
+//! findings in *all* rows. `event` reads rows as typed events, `stream` puts them in order,
+//! `audit` checks them, and `time_zero` folds them into a state.
 //!
-//! [`history`](mod@history) folds them into a history, and [`long`] does that piece by piece. [`assembly`] chooses
+//! [`history`](mod@history) folds them into a history, and `long` does that piece by piece. `assembly` chooses
 //! between the two.
 //!
-//! [`t0`] reads the same state from two files that were derived from the tables.
+//! `t0` reads the same state from two files that were derived from the tables.
 //!
 //! Source: `ClusterData2011_2.md` of `google/cluster-data`. The traps of the data are described in
-//! the README of the bundled files, in [`time_zero`] and in [`snapshot`].
+//! the README of the bundled files, in `time_zero` and in `snapshot`.
 
 mod assembly;
 mod audit;

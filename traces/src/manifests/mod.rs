@@ -57,7 +57,7 @@ pub(crate) fn read_file(
 /// would admit it.
 ///
 /// # Errors
-/// As [`crate::load`], and if that file does not describe exactly one kind of pod.
+/// As [`crate::load()`], and if that file does not describe exactly one kind of pod.
 pub fn load_with_pod(cluster: &str, pod: &str, options: ReadOptions) -> Result<Trace, TraceError> {
     let (mut examiner, mut hash) = (Examiner::new(options), InputHash::default());
     let probe =

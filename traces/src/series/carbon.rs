@@ -32,7 +32,7 @@ const PLAUSIBLE_PEAKS: [f64; 2] = [2.0, 1500.0];
 /// Reads a carbon intensity in grams per kWh, on a history's clock.
 ///
 /// # Errors
-/// As [`read`](super::read), and if the table has several intensities and neither `column` nor the options name one.
+/// If the file is no table of numbers over time, or if the table has several intensities and neither `column` nor the options name one.
 pub fn read_carbon(
     path: &str,
     column: Option<&str>,

@@ -16,7 +16,7 @@ use crate::remarks::Remarks;
 /// Reads the number of available machines over time, for each spot type that has a column.
 ///
 /// # Errors
-/// As [`read`](super::read), and if a column of numbers is for no spot type and is not ignored.
+/// If the file is no table of numbers over time, or if a column of numbers is for no spot type and is not ignored.
 pub fn read_spot_supply(
     path: &str,
     history: &History,

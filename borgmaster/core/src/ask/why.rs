@@ -45,7 +45,7 @@ pub fn why_at(
     why_of_leader(state, now, task, policy, seed, LeaderKnowledge::default())
 }
 
-/// What only the leader knows for an explanation. This is unstable.
+/// What only the leader knows for an explanation.
 #[derive(Debug, Default)]
 pub struct LeaderKnowledge {
     /// The past usage of jobs.
@@ -54,7 +54,7 @@ pub struct LeaderKnowledge {
     pub preemption: Option<PreemptionNote>,
 }
 
-/// Does the same as [`why_at`] with what the leader knows. This is unstable.
+/// Does the same as [`why_at`] with what the leader knows.
 ///
 /// # Errors
 /// If there is no such task.

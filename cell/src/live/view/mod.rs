@@ -2,7 +2,7 @@
 //!
 //! A [`State`](super::State) answers a [`Question`] about jobs, tasks, machines, quota or the cell.
 //! Lists are narrowed down by a [`Filter`] and come as [`Page`]s, in the order of names. Views
-//! change nothing, and show nothing that a reader of the log could not work out. [`describe`] puts
+//! change nothing, and show nothing that a reader of the log could not work out. [`describe()`] puts
 //! an event into words.
 //!
 //! Views serialise to JSON under the names of their fields: times are milliseconds since 1970,
