@@ -300,14 +300,18 @@ pub(crate) mod tests {
     #[test]
     fn a_figure_is_well_formed_whatever_the_text() {
         let mut svg = Svg::new(100.0, 50.0, "a < b & \"c\"", "it's > so\u{7}");
-        let style =
-            TextStyle { colour: Colour::Policy(9), size: 12.0, bold: true, anchor: Anchor::End };
+        let style = TextStyle {
+            colour: Colour::Policy(POLICY_COLOUR_COUNT + 1),
+            size: 12.0,
+            bold: true,
+            anchor: Anchor::End,
+        };
         svg.text_turned((1.0, 2.0), "<script>", style, -90.0);
         svg.path("M0 0h1v1z", Colour::Shade, 0.5);
         let text = svg.finish();
         assert_well_formed(&text);
         assert!(text.contains("&lt;script&gt;"));
-        assert!(text.contains("\"f-p1\""), "the ninth colour is the first again, plus one");
+        assert!(text.contains("\"f-p1\""), "the colours of policies repeat");
     }
 
     #[test]

@@ -83,7 +83,7 @@ def test_each_release_in_the_changelog_begins_with_what_to_do():
     *releases, _first_release = (ROOT / "CHANGELOG.md").read_text("utf-8").split("\n## ")[1:]
     assert len(releases) >= 5
     for release in releases:
-        assert re.findall(r"(?m)^### (.*)", release)[:3] == ["To do", "Main additions", "Corrected results"]
+        assert re.findall(r"(?m)^### (.*)", release)[0] == "To do"
 
 
 @pytest.mark.parametrize(

@@ -152,14 +152,14 @@ def test_a_function_keeps_the_name_of_a_newer_built_in_metric(project):
 
 
 def test_wrong_metric_functions_are_explained(project):
-    def cost(replay):
+    def summary(replay):
         return 1
 
     def whole_column(replay):
         return replay.jobs["waiting_time"]
 
-    with pytest.raises(ValueError, match="`cost` is the name of a built-in metric"):
-        project.study("e-pvm", metrics=[cost])
+    with pytest.raises(ValueError, match="has a meaning in the study's files"):
+        project.study("e-pvm", metrics=[summary])
     with pytest.raises(ValueError, match="needs `run: replay`"):
         project.study("e-pvm", metrics=[own_wait_s], run="pack")
     with pytest.raises(ValueError, match="needs a name"):

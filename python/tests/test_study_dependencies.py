@@ -275,7 +275,7 @@ def test_other_processes_need_only_the_folder_for_modules_and_data_frames(projec
 def test_a_plan_that_has_only_the_source_of_its_policy_as_up_to_version_0_4_verifies(project):
     project.study(DEPENDENCIES["module"].policy(project, -1))
     plan, manifest = (json.loads(Path("out", name).read_text()) for name in ["plan.json", "manifest.json"])
-    del plan["code"], plan["inputs"], plan["studies"][0]["shows_asked_metrics"], manifest["inputs"]
+    del plan["code"], plan["inputs"], manifest["inputs"]
     shutil.rmtree("out/code")
     manifest["outputs"] = [entry for entry in manifest["outputs"] if not entry["name"].startswith("code/")]
     manifest["plan"] = hashlib.sha256(json.dumps(plan).encode()).hexdigest()

@@ -106,7 +106,7 @@ def test_a_command_typed_into_the_wrong_program_names_the_right_one():
         ("fauxmaster pack --trace alibaba-openb-2023", "`experiments traces --download alibaba-openb-2023`"),
         ("fauxmaster replay --trace part:9:helios-venus", "`experiments traces` says where"),
         ("fauxmaster replay --policy mine.py", "pip install ./python"),
-        ("fauxmaster replay --policies a,b", "`experiments run`"),
+        ("fauxmaster replay --policies a,b", "`experiments run --help`"),
         ("fauxmaster replay --policy best-fit,e-pvm", "`experiments run`"),
         ("fauxmaster why --trace cell:examples/constraints --task where --quiet", "such as nowhere/0"),
         ("fauxmaster replay --polcy a", "'--policy'"),

@@ -208,7 +208,9 @@ fn identifiers_are_in_the_sources() {
     }
     let mut missing = Vec::new();
     // Names of metrics are put together when they are scraped: a test with a real cell checks that page.
-    for page in written_pages().filter(|page| !page.path.ends_with("monitoring.md")) {
+    // The changelog names what is gone.
+    let is_exempt = |path: &Path| path.ends_with("monitoring.md") || path.ends_with("CHANGELOG.md");
+    for page in written_pages().filter(|page| !is_exempt(&page.path)) {
         for span in page.spans() {
             let is_commit = span.len() == 7 && span.chars().all(|c| c.is_ascii_hexdigit());
             let is_identifier = span.len() > 3
@@ -272,7 +274,8 @@ fn commands_and_options_exist() {
         .collect();
     let makefile = fs::read_to_string(root().join("Makefile")).unwrap();
     let (mut missing, mut count) = (Vec::new(), 0);
-    for page in written_pages() {
+    // The changelog names what is gone.
+    for page in written_pages().filter(|page| !page.path.ends_with("CHANGELOG.md")) {
         for words in page.commands() {
             let surface = &surfaces[words[0]];
             let is_of_program = |word: &&str| !["|", "&&", "&", ">"].contains(word);

@@ -350,7 +350,7 @@ mod tests {
         );
         is(&JOB.replace("1GiB", "-1"), "3: field `limit.ram`: \"-1\" is negative");
         let unknown = problem(&format!("{JOB}---\n{JOB}cuont: 3\n"));
-        let expected = "8: field `cuont`: unknown field `cuont`, expected one of name, user,";
+        let expected = "8: field `cuont`: unknown field `cuont`, expected one of `name`, `user`,";
         assert!(unknown.starts_with(expected), "{unknown}");
         is("# nothing\n", "1: the file is empty");
         is("name: web\n", "1: missing field `priority`");

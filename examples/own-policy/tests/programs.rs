@@ -18,8 +18,7 @@ fn fauxmaster_packs_by_the_policy() {
 #[test]
 fn experiments_knows_the_policy() {
     // The error for an unknown name lists the known ones.
-    let arguments =
-        ["compare", "--trace", "google-2011-t0", "--policies", "no-such", "--out", "out"];
+    let arguments = ["ablation", "--policy", "no-such"];
     let said = run(env!("CARGO_BIN_EXE_experiments"), &arguments).stderr;
     assert!(String::from_utf8(said).unwrap().contains(own_policy::NAME));
 }

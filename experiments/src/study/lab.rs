@@ -156,7 +156,7 @@ pub(super) struct Lab<'h> {
     pub substitute: Substitute,
     /// The input files of all requests.
     files: Mutex<BTreeSet<PathBuf>>,
-    parsers: [OnceLock<Mutex<clap::Command>>; 3],
+    parsers: [OnceLock<Mutex<clap::Command>>; Run::ALL.len()],
     inputs: Mutex<BTreeMap<String, Reading>>,
     /// What readers have said, which parts of one trace repeat.
     told: Mutex<BTreeSet<String>>,

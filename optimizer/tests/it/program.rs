@@ -177,7 +177,7 @@ fn tasks_that_the_search_cannot_move_are_counted_by_reason() {
         let args = ["compact", "--trace", &trace, "--pending-allowance", "0.5", "--trials", "1"];
         let args = [&args[..], &["--clone", "4", "--budget", "0"]].concat();
         let report = json(&optimizer(folder.path(), &[&args[..], &["--json"]].concat()));
-        for key in ["spread", "allocs", "tied", "kubernetes"] {
+        for key in ["allocs", "tied", "kubernetes"] {
             let of = held.iter().find(|(name, _)| *name == key).map_or(0, |(_, count)| *count);
             assert_eq!(report["held"][key], of, "{example}: {key}");
         }

@@ -62,8 +62,7 @@ const READERS: &[&str] = &[
     "traces/src/google_2011/workload_file.rs",
     // These read earlier outputs, which may be replaced.
     "borgcfg/src/command/import.rs",
-    "experiments/src/manifest.rs",
-    "experiments/src/report/stored.rs",
+    "experiments/src/stored.rs",
     "experiments/src/study/plan.rs",
     "experiments/src/study/report.rs",
     "experiments/src/study/store.rs",
@@ -80,7 +79,7 @@ const READERS: &[&str] = &[
     // These read files of the system or of the program itself.
     "borgcfg/src/command/dev.rs",
     "borgcfg/src/command/export.rs",
-    "experiments/src/fidelity/borgcfg.rs",
+    "experiments/src/borgcfg.rs",
     "experiments/src/host.rs",
     "experiments/src/program/study.rs",
     "fauxmaster/src/kube/real/binary/process.rs",

@@ -64,7 +64,7 @@ fn a_bad_file_is_one_line_that_names_file_line_and_field() {
     check("version: 1\nmachines: [\n", "b.yaml:2: field `machines`: unclosed bracket '['");
     check(
         "version: 1\nmachine: 5\n",
-        "b.yaml:2: field `machine`: unknown field `machine`, expected one of version, machines, alloc_sets, jobs",
+        "b.yaml:2: field `machine`: unknown field `machine`, expected one of `version`, `machines`, `alloc_sets`, `jobs`",
     );
     let machine = |fields: &str| format!("version: 1\nmachines:\n- name: n\n  {fields}\n");
     check(&machine("cpu: -1"), r#"b.yaml:4: field `machines[0].cpu`: "-1" is negative"#);
