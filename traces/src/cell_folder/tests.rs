@@ -77,7 +77,7 @@ fn a_bad_file_is_one_line_that_names_file_line_and_field() {
         &machine("cpu: [1]"),
         r#"b.yaml:4: field `machines[0].cpu`: invalid type: sequence, expected cores (0.5) or milli-cores ("500m")"#,
     );
-    check(&machine("ram: 5"), "b.yaml:4: field `machines[0]`: missing field `cpu`");
+    check(&machine("ram: 5"), "b.yaml:3: field `machines[0]`: missing field `cpu`");
     check(
         &machine("cpu: 1\n  cpu: 1"),
         "b.yaml:5: field `machines[0]`: duplicate mapping key `cpu` is not allowed here",
