@@ -60,7 +60,7 @@ fn unmet(summaries: &[Summary]) -> Vec<String> {
 #[test]
 #[expect(clippy::print_stdout, reason = "to keep the likely seeds current")]
 fn invariants_hold_until_the_seeds_have_met_everything() {
-    const LIKELY: [u64; 0] = [];
+    const LIKELY: [u64; 10] = [24, 25, 27, 30, 35, 48, 59, 60, 68, 83];
     const SEED_COUNT_MIN: usize = 32;
 
     let others = (1..=200).filter(|seed| !LIKELY.contains(seed));
@@ -102,16 +102,16 @@ fn each_known_bug_is_found_by_the_check_that_is_meant_for_it() {
     // Each bug with the seed that is tried first, because it found the bug last time.
     let checks = [
         ("ignore-fsync", 11, "its disk lost something"),
-        ("skip-term-check", 3, "a stale leader changes something"),
-        ("apply-twice", 1, "was carried out twice"),
-        ("forget-quota-on-update", 1, "quota never exceeded"),
+        ("skip-term-check", 8, "a stale leader changes something"),
+        ("apply-twice", 4, "was carried out twice"),
+        ("forget-quota-on-update", 2, "quota never exceeded"),
         ("skip-room-check", 1, "than it has"),
         ("forget-disruption", 2, "limits on disruption hold"),
         ("restore-numbers", 3, "a restored cell is the saved one"),
-        ("keep-invitations", 7, "nobody belongs who was not let in"),
-        ("ignore-expiry", 33, "came in at"),
+        ("keep-invitations", 14, "nobody belongs who was not let in"),
+        ("ignore-expiry", 6, "came in at"),
         ("forget-revocation", 1, "may not ask for this `add machines`"),
-        ("skip-owner-check", 1, "nothing is done without the right to it"),
+        ("skip-owner-check", 4, "nothing is done without the right to it"),
         ("share-sessions", 1, "used session"),
         ("split-gangs", 1, "no gang is placed in part"),
         ("keep-rules-4", 1, "a fault of the cell ends no job"),
