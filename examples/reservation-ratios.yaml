@@ -3,7 +3,7 @@ about: Compactions of the bundled Google snapshot. docs/reference/packing.md giv
 run: compact
 options: { trace: google-2011-t0, policy: borg-hybrid, queue: policy, trials: 1 }
 vary:
-  ratio:
+  reservation:
     no reclamation: { accounting: limits }
     usage of 677 tasks: { accounting: reclaimed, usage-ratio: "cpu=0.27,ram=0.79" }
     usage of 10000 tasks: { accounting: reclaimed, usage-ratio: "cpu=0.283,ram=0.686" }

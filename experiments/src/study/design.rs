@@ -232,7 +232,10 @@ fn levels_of(
             return mistake(field, known.unknown(name));
         }
         _ if RESERVED.contains(&name) || TALLY_COLUMNS.contains(&name) => {
-            return mistake(field, "another column of the results has this name");
+            return mistake(
+                field,
+                "another column of the results has this name: rename the factor",
+            );
         }
         Value::Array(values) => {
             for (index, value) in values.iter().enumerate() {

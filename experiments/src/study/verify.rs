@@ -106,7 +106,11 @@ pub(crate) fn repeat(
     };
     let records: Records = units.iter().zip(ran).filter_map(as_then).collect();
     let is_repeated = |name: &str| !stored::is_derived_otherwise(&plan, name);
-    let (listed, derived) = manifest.outputs.into_iter().partition(|file| is_repeated(&file.name));
+    let (listed, derived): (Vec<_>, Vec<_>) =
+        manifest.outputs.into_iter().partition(|file| is_repeated(&file.name));
+    if !derived.is_empty() {
+        host.note("note: an earlier release wrote this folder, so only results.csv is made again");
+    }
     let outputs = (!is_sample).then(|| {
         let mut outputs = Files::of(&plan, &records, folder).outputs;
         outputs.retain(|file| is_repeated(&file.name));

@@ -347,6 +347,30 @@ fn the_schema_in_the_repository_is_the_programs() {
 }
 
 #[test]
+fn the_example_studies_pass_their_checks() {
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let site = Site::new("");
+    let mut count = 0;
+    for entry in std::fs::read_dir(root.join("examples")).unwrap() {
+        let path = entry.unwrap().path();
+        let text = std::fs::read_to_string(&path).unwrap_or_default();
+        if text.contains("\nvary:") {
+            let quick = if text.contains("\nquick:") { "--quick" } else { "" };
+            let mut command = site.command(&format!("run --dry-run {quick} --out"));
+            let output =
+                command.arg(site.path("out")).arg(&path).current_dir(&root).output().unwrap();
+            assert!(
+                output.status.success(),
+                "{path:?}: {}",
+                String::from_utf8_lossy(&output.stderr)
+            );
+            count += 1;
+        }
+    }
+    assert!(count >= 5, "only {count} studies were found");
+}
+
+#[test]
 fn the_example_compares_queue_disciplines() {
     let log = concat!("swf:", env!("CARGO_MANIFEST_DIR"), "/../");
     let site = Site::new(&include_str!("../../../examples/disciplines.yaml").replace("swf:", log));
