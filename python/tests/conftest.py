@@ -2,6 +2,7 @@
 
 import importlib
 import json
+import signal
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -78,3 +79,9 @@ def project(tmp_path, monkeypatch):
     monkeypatch.setattr("sys.dont_write_bytecode", True)
     yield project
     project.forget_modules()
+
+
+@pytest.fixture(autouse=True)
+def ctrl_c_interrupts():
+    """Give each test Python's handler of Ctrl-C. A background job ignores it, and libraries replace it."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -49,8 +49,8 @@ def test_a_plan_replays_too() -> None:
 
 def test_ctrl_c_ends_a_replay_by_name() -> None:
     press = threading.Timer(0.3, signal.raise_signal, [signal.SIGINT])
-    press.start()
     with pytest.raises(KeyboardInterrupt):
+        press.start()
         fm.replay()
 
 
