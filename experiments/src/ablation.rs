@@ -13,10 +13,11 @@
 
 use std::num::NonZeroUsize;
 
-use fauxmaster::{PackError, PackOptions, nearest_rank, pack};
+use fauxmaster::{PackOptions, nearest_rank, pack};
 use scheduler::{Examine, Policy, Speed};
 use serde::Serialize;
 use traces::Trace;
+use warnings::Problem;
 
 use crate::progress::Progress;
 
@@ -55,7 +56,7 @@ pub enum AblationError {
     },
     /// The cell cannot be packed.
     #[error(transparent)]
-    Pack(#[from] PackError),
+    Pack(#[from] Problem),
 }
 
 /// Report of an ablation.

@@ -10,6 +10,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 use flate2::read::MultiGzDecoder;
+use warnings::problem;
 
 use crate::folder::replace;
 use crate::output::sha256;
@@ -36,7 +37,7 @@ impl DataArgs {
         let named = self.data.clone().or_else(|| variable("CELL_TRACES_DIR"));
         named
             .or_else(|| Some(home()?.join("cell-manager/traces")))
-            .context("there is no home folder: give --data")
+            .ok_or_else(|| problem!(MissingOption, "there is no home folder: give {--data}").into())
     }
 }
 

@@ -7,6 +7,7 @@ use clap::builder::PossibleValue;
 use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use scheduler::{Accounting, Examine, Ordering, Policy, QueueOrder, Speed, UsageRatio};
 use traces::{ReadOptions, Trace, Workload};
+use warnings::{Problem, problem};
 
 use crate::compact::{CompactOptions, PENDING_ALLOWANCE};
 use crate::kube::config::policy_by_name;
@@ -236,7 +237,7 @@ pub(crate) fn choose_policy(
 ) -> anyhow::Result<Policy> {
     ensure!(
         custom.is_none() || sample.is_none(),
-        "--sample: a custom policy sees all feasible machines"
+        problem!(Conflict, "{--sample}: a custom policy sees all feasible machines")
     );
     let mut policy = custom.map_or_else(|| policy_by_name(name), Ok)?;
     if let Some(enough) = sample {
@@ -315,7 +316,7 @@ impl PackShape {
     pub fn load(&self, program: &str, options: &PackOptions) -> anyhow::Result<Trace> {
         let trace = self.trace.load_for(program, &[&options.policy], options.start)?;
         if options.start == Start::Empty {
-            something_runs(&trace, " (--start recorded packs them)")?;
+            something_runs(&trace, problem!(" ({--start=recorded} packs them)"))?;
         }
         Ok(trace)
     }
@@ -373,7 +374,7 @@ impl CompactShape {
     /// If the trace cannot be read, or leaves nothing to pack.
     pub fn load(&self, program: &str, options: &CompactOptions) -> anyhow::Result<Trace> {
         let trace = self.trace.load_for(program, &[&options.policy], Start::Empty)?;
-        something_runs(&trace, "")?;
+        something_runs(&trace, Problem::default())?;
         Ok(trace)
     }
 
@@ -397,11 +398,16 @@ impl CompactShape {
 
 /// Fails if no task of the trace runs although only running tasks are to be packed. `hint` is
 /// appended to the error.
-pub(crate) fn something_runs(trace: &Trace, hint: &str) -> anyhow::Result<()> {
+pub(crate) fn something_runs(trace: &Trace, hint: Problem) -> anyhow::Result<()> {
     let runs = trace.cell.task_count(|_, task| task.is_running());
     if trace.workload == Workload::Running && runs == 0 {
         let waiting = trace.cell.task_count(|_, _| true);
-        bail!("nothing to pack: none of the trace's {waiting} tasks is running{hint}");
+        bail!(problem!(
+            UnfitTrace,
+            "nothing to pack: none of the trace's {waiting} tasks is running{hint}",
+            waiting,
+            hint
+        ));
     }
     Ok(())
 }

@@ -44,6 +44,7 @@ pub mod metered;
 pub mod metrics;
 pub mod notes;
 pub mod policy_files;
+pub mod problems;
 pub mod program;
 pub mod progress;
 pub mod reading;
@@ -74,6 +75,6 @@ pub use compact::{
 };
 pub use inflate::{InflateError, InflateOptions, InflationPoint, arrivals, inflate};
 pub use pack::{
-    PackError, PackOptions, Packing, QueueChoice, Start, allocation, assignment_hash,
-    outcome_by_job, pack, peak_memory_bytes, slots, stranding,
+    PackOptions, Packing, QueueChoice, Start, allocation, assignment_hash, outcome_by_job, pack,
+    peak_memory_bytes, slots, stranding,
 };

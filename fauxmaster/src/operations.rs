@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
 use cell::{Cell, Constraint, DomainKind, Job, JobId, MilliGpu, Predicate, Spread, Strength, Task};
+use warnings::problem;
 
 /// The attribute that says whether a machine is reserved for tasks with GPUs.
 const GPU_TAINT: &str = "taint/gpu";
@@ -26,7 +27,7 @@ impl Operations {
     pub(crate) fn check(self, cell: &Cell) -> anyhow::Result<()> {
         ensure!(
             self.racks.is_none() || !has_racks(cell),
-            "--racks: the machines already name their racks"
+            problem!(UnfitTrace, "{--racks}: the machines already name their racks")
         );
         Ok(())
     }

@@ -8,6 +8,7 @@ use cell::{JobKind, TaskId};
 use scheduler::{Accounting, PassOptions, Plan, Policy, QueueOrder, Slot, Snapshot, Speed, pass};
 use sha2::{Digest, Sha256};
 use traces::Trace;
+use warnings::{Problem, problem};
 
 use crate::report::{ByBand, ByResource, MachineFill, PackReport};
 use crate::workload::{self, Tied};
@@ -101,29 +102,6 @@ impl PackOptions {
     }
 }
 
-/// The reason why a packing cannot start.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PackError {
-    /// More machines are wanted than the cell and its copies have.
-    #[error(
-        "{wanted} machines are wanted, but there are {have}; copy the cell with --clone {enough}"
-    )]
-    TooFewMachines {
-        /// Number of machines that are wanted.
-        wanted: usize,
-        /// Number of machines in all copies of the cell.
-        have: usize,
-        /// Number of copies that would be enough.
-        enough: usize,
-    },
-    /// The number of machines or of copies is 0.
-    #[error("at least one machine is needed")]
-    NoMachines,
-    /// The recorded state was asked for with only some of the machines, or with copies.
-    #[error("the recorded state needs all machines, once each: leave out --machines and --clone")]
-    RecordedNeedsAll,
-}
-
 /// A finished packing.
 #[derive(Clone, Debug)]
 pub struct Packing<'t> {
@@ -158,7 +136,7 @@ impl<'t> Packing<'t> {
 ///
 /// # Errors
 /// If there are too few machines, or the options contradict each other.
-pub fn pack<'t>(trace: &'t Trace, options: &PackOptions) -> Result<Packing<'t>, PackError> {
+pub fn pack<'t>(trace: &'t Trace, options: &PackOptions) -> Result<Packing<'t>, Problem> {
     let (snapshot, tasks) = begin(trace, options)?;
     let began = Instant::now();
     let plan = pass(&snapshot, &tasks, &options.pass(options.seed));
@@ -172,7 +150,7 @@ pub fn pack<'t>(trace: &'t Trace, options: &PackOptions) -> Result<Packing<'t>, 
 fn begin<'t>(
     trace: &'t Trace,
     options: &PackOptions,
-) -> Result<(Snapshot<'t>, Vec<TaskId>), PackError> {
+) -> Result<(Snapshot<'t>, Vec<TaskId>), Problem> {
     let slots = slots(trace, options)?;
     Ok(match options.start {
         Start::Empty => (
@@ -192,7 +170,7 @@ pub(crate) fn explain_choice(
     trace: &Trace,
     options: &PackOptions,
     task: TaskId,
-) -> Result<Vec<String>, PackError> {
+) -> Result<Vec<String>, Problem> {
     let (snapshot, tasks) = begin(trace, options)?;
     Ok(scheduler::why::explain_choice(&snapshot, &tasks, &options.pass(options.seed), task))
 }
@@ -201,19 +179,28 @@ pub(crate) fn explain_choice(
 ///
 /// # Errors
 /// If there are too few machines, or the options contradict each other.
-pub fn slots(trace: &Trace, options: &PackOptions) -> Result<Vec<Slot>, PackError> {
+pub fn slots(trace: &Trace, options: &PackOptions) -> Result<Vec<Slot>, Problem> {
     let cell = &trace.cell;
     let have = cell.machines.len() * options.clones;
     let wanted = options.machines.unwrap_or(have);
     if options.start == Start::Recorded && (options.clones != 1 || options.machines.is_some()) {
-        return Err(PackError::RecordedNeedsAll);
+        return Err(problem!(
+            Conflict,
+            "the recorded state needs all machines, once each: leave out {--machines} and {--clone}"
+        ));
     }
     if wanted == 0 || have == 0 {
-        return Err(PackError::NoMachines);
+        return Err(problem!(BadValue, "at least one machine is needed"));
     }
     if wanted > have {
         let enough = wanted.div_ceil(cell.machines.len());
-        return Err(PackError::TooFewMachines { wanted, have, enough });
+        return Err(problem!(
+            BadValue,
+            "{wanted} machines are wanted, but there are {have}; copy the cell with {--clone=<enough>}",
+            wanted,
+            have,
+            enough
+        ));
     }
     if options.clones == 1 && wanted == have {
         return Ok(Slot::all(cell));

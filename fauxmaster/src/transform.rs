@@ -18,6 +18,7 @@ use rayon::prelude::*;
 use scheduler::{Accounting, Snapshot, pass_on};
 use serde::Serialize;
 use traces::Trace;
+use warnings::problem;
 
 use crate::compact::{
     CompactError, CompactOptions, CompactRules, Compaction, Costs, PENDING_ALLOWANCE, compact,
@@ -119,7 +120,7 @@ impl TransformArgs {
     pub fn check(&self, options: &CompactOptions) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.rules.pending_share.is_none() || options.pending_allowance == PENDING_ALLOWANCE,
-            "--pending-share takes the place of --pending-allowance"
+            problem!(Conflict, "{--pending-share} takes the place of {--pending-allowance}")
         );
         Ok(())
     }

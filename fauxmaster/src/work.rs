@@ -24,7 +24,7 @@ use traces::reading::MachineForm;
 use traces::speeds::WorkUnit;
 use traces::stream::{Holding, Recording, Stream};
 use traces::{ReadOptions, Reading, Trace, TraceError};
-use warnings::Warning;
+use warnings::{Warning, problem};
 
 pub(crate) use self::fewest::is_enough;
 
@@ -153,23 +153,29 @@ impl Work {
     ) -> anyhow::Result<Self> {
         // The length is that of a generated trace, and the other options are for the one that it is drawn from.
         let (name, mut reading) = (trace.without_options(), trace.options().clone());
-        let length_us = reading.length_us().map_err(anyhow::Error::msg)?;
+        let length_us = reading.length_us()?;
         reading.length = None;
         if is_generated(trace) {
             ensure!(
                 length_us.is_none() || of.until_us == u64::MAX,
-                "--for and --until exclude each other"
+                problem!(Conflict, "{--for} and {--until} exclude each other")
             );
             ensure!(
                 reading.from.is_none() || name.contains("from="),
-                "--from is for a recorded trace; --warm-up leaves a beginning out"
+                problem!(
+                    UnfitTrace,
+                    "{--from} is for a recorded trace; {--warm-up} leaves a beginning out"
+                )
             );
         }
         if name.starts_with(Steady::PREFIX) {
             let mut steady: Steady = name.parse().map_err(anyhow::Error::msg)?;
             ensure!(
                 reading.catalogue.is_none(),
-                "a steady cell is drawn with its machines, so --catalogue does not apply"
+                problem!(
+                    UnfitTrace,
+                    "a steady cell is drawn with its machines, so {--catalogue} does not apply"
+                )
             );
             steady.from = reading.join(&steady.from);
             let from = traces::history(&steady.from, options, HistoryOptions::default())
@@ -214,7 +220,10 @@ impl Work {
     pub fn set_speeds(&mut self, speeds: Speeds) -> anyhow::Result<()> {
         ensure!(
             !self.is_generated(),
-            "the jobs of a generated trace have no kinds; --load and resamples keep them"
+            problem!(
+                UnfitTrace,
+                "the jobs of a generated trace have no kinds; {--load} and resamples keep them"
+            )
         );
         let history = &mut self.recording;
         let ends_later = history.has_steps() && self.name.options().length.is_none();
@@ -285,7 +294,11 @@ impl Work {
         );
         ensure!(
             self.recording.has_recorded_schedule() || !self.name.traits().is_job_log,
-            "{source}: the recorded schedule is unknown: that takes the submission and the start of the jobs, and no --from"
+            problem!(
+                UnfitTrace,
+                "{source}: the recorded schedule is unknown: that takes the submission and the start of the jobs, and no {--from}",
+                source
+            )
         );
         Ok(())
     }

@@ -15,6 +15,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 use scheduler::Policy;
+use warnings::problem;
 
 use crate::agent::{Agent, Message, Past, Question, RESOURCE_COUNT, Spaces};
 use crate::apart::apart;
@@ -124,7 +125,10 @@ impl Episode {
         let trace = Arc::clone(&cell.trace);
         Self::begin(Spaces { machine_count, ahead }, false, move |policy, _| {
             let options = shape.options(Some(policy))?;
-            ensure!(options.clones == 1, "--clone does not apply to an environment");
+            ensure!(
+                options.clones == 1,
+                problem!(Conflict, "{--clone} does not apply to an environment")
+            );
             Ok(serde_json::to_string(&fauxmaster::pack(&trace, &options)?.report)?)
         })
     }
@@ -186,7 +190,7 @@ impl Replays {
     fn read(run: Run) -> anyhow::Result<Self> {
         ensure!(
             run.fewest_machines.is_none(),
-            "--fewest-machines takes many replays, and an episode is one"
+            problem!(Conflict, "{--fewest-machines} takes many replays, and an episode is one")
         );
         ensure!(!run.is_recorded(), "the recorded schedule leaves nothing for an agent to decide");
         let mut work = run.read()?;

@@ -74,8 +74,7 @@ mod _native {
     use crate::machines::Machines;
     #[pymodule_export]
     use crate::now::{Events, Now};
-    #[pymodule_export]
-    use crate::options::OptionError;
+
     #[pymodule_export]
     use crate::replay::Recording;
     #[cfg(target_os = "linux")]

@@ -1,15 +1,11 @@
-//! Options as the command line has them, with its checks and its messages.
+//! Options with the checks of the command line, and errors that name them as keywords.
 
 use clap::{Args, Parser};
+use fauxmaster::problems::{problem_of, problem_of_usage};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
-
-pyo3::create_exception!(
-    _native,
-    OptionError,
-    PyValueError,
-    "An option is unknown or has a wrong value; it is named as on the command line."
-);
+use serde_json::json;
+use warnings::Spelling;
 
 /// The options of a command, without its name.
 #[derive(Parser)]
@@ -24,19 +20,21 @@ struct Options<T: Args> {
 /// # Errors
 /// If an option is unknown or has a wrong value.
 pub(crate) fn read<T: Args>(given: &[String]) -> PyResult<T> {
-    match Options::try_parse_from(given) {
-        Ok(Options { options }) => Ok(options),
-        Err(error) => {
-            let text = error.to_string();
-            let text = text.strip_prefix("error: ").unwrap_or(&text);
-            // The rest is about the command line.
-            let end = ["\n\nUsage", "\n\nFor more"].iter().filter_map(|part| text.find(part)).min();
-            Err(OptionError::new_err(text[..end.unwrap_or(text.len())].to_owned()))
-        }
-    }
+    let parsed = Options::try_parse_from(given).map_err(|error| wrong(problem_of_usage(&error)))?;
+    Ok(parsed.options)
 }
 
-/// Makes a Python error of one from the library, which may name options too.
+/// Makes a `ValueError` with the attributes `code`, `options` and `fields` of an error from the library.
 pub(crate) fn wrong(error: impl Into<anyhow::Error>) -> PyErr {
-    OptionError::new_err(format!("{:#}", error.into()))
+    let problem = problem_of(&error.into());
+    let options: Vec<String> =
+        problem.options().iter().map(|name| Spelling::Python.option(name)).collect();
+    let attributes =
+        json!({ "code": problem.code(), "options": options, "fields": problem.fields() });
+    let raised = PyValueError::new_err(problem.text(Spelling::Python));
+    let added = Python::attach(|py| {
+        let attributes = py.import("json")?.call_method1("loads", (attributes.to_string(),))?;
+        raised.value(py).setattr("__dict__", attributes)
+    });
+    added.err().unwrap_or(raised)
 }

@@ -15,7 +15,7 @@ use replay::speeds::Speeds;
 use replay::{Options, Report, Watch};
 use traces::events::{Happened, TaskKey};
 use traces::history::History;
-use warnings::{Spelling, Warning};
+use warnings::{Spelling, Warning, problem};
 
 use crate::apart::apart;
 use crate::extra::{Extra, PackedColumn};
@@ -313,9 +313,10 @@ pub(crate) fn replay(
         })?;
     };
     if run.fewest_machines.is_some() {
-        return Err(wrong(anyhow::anyhow!(
-            "--fewest-machines needs a new instance of a custom policy for each replay: use fauxmaster.benchmark or fauxmaster.study"
-        )));
+        return Err(wrong(anyhow::anyhow!(problem!(
+            Conflict,
+            "{--fewest-machines} needs a new instance of a custom policy for each replay: use fauxmaster.benchmark or fauxmaster.study"
+        ))));
     }
     let options = run.options(Some(wish.policy(&judge)?)).map_err(wrong)?;
     let of_worker = run.clone();

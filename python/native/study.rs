@@ -14,6 +14,7 @@ use experiments::study::{self, BenchmarkArgs, Bundle, Host, Source, StudyArgs, W
 use experiments::verify::Outcome;
 use fauxmaster::measure::Measured;
 use pyo3::prelude::*;
+use warnings::Spelling;
 
 use crate::apart::apart;
 use crate::commands::in_python;
@@ -65,8 +66,8 @@ pub(crate) struct Embedded {
     /// Takes the place of `initial`, once a study or a folder has said which code it needs.
     replacement: OnceLock<Loaded>,
     meter: Arc<Meter>,
-    /// Whether the user has called a function, whose options are keywords, and not a command.
-    takes_keywords: bool,
+    /// That of Python if the user has called a function, and not a command.
+    spelling: Spelling,
 }
 
 impl std::fmt::Debug for Embedded {
@@ -104,7 +105,7 @@ impl Embedded {
             initial: Loaded::new(interpreter)?,
             replacement: OnceLock::new(),
             meter: Arc::clone(meter),
-            takes_keywords: false,
+            spelling: Spelling::CommandLine,
         })
     }
 
@@ -261,12 +262,8 @@ impl Host for Embedded {
         self.run_code(call, run, &meter).map_err(|error| described(&error))?
     }
 
-    fn spell_flag(&self, name: &str) -> String {
-        if self.takes_keywords {
-            format!("{}=True", name.replace('-', "_"))
-        } else {
-            format!("--{name}")
-        }
+    fn spelling(&self) -> Spelling {
+        self.spelling
     }
 
     fn progress(&self, progress: Progress<'_>) {
@@ -292,7 +289,7 @@ fn hosted<T: serde::Serialize>(
     work: impl FnOnce(&dyn Host) -> anyhow::Result<T> + Send + 'static,
 ) -> PyResult<String> {
     let meter = Arc::new(Meter::new(show));
-    let host = Embedded { takes_keywords: true, ..Embedded::new(interpreter, &meter)? };
+    let host = Embedded { spelling: Spelling::Python, ..Embedded::new(interpreter, &meter)? };
     apart(py, &meter, move || serde_json::to_string(&work(&host).map_err(wrong)?).map_err(wrong))?
 }
 

@@ -13,5 +13,5 @@ use workspace_hack as _;
 
 pub use command_line::{Group, Layout, parse, try_parse};
 pub use number::{bytes, counted, grouped, percent};
-pub use output::{complain, json, note, run, run_with, say, usage_line, usage_problem};
+pub use output::{complain, json, note, run, run_with, say, usage_line};
 pub use table::{Column, Table, list, table};

@@ -42,16 +42,10 @@ pub fn run_with<C: Parser>(
 /// Returns clap's error message on one line, with a pointer to `--help`.
 #[must_use]
 pub fn usage_line(error: &clap::Error) -> String {
-    format!("{} (see --help)", usage_problem(error))
-}
-
-/// Returns clap's error message on one line, for options that do not come from a command line.
-#[must_use]
-pub fn usage_problem(error: &clap::Error) -> String {
     let text = error.to_string();
     let said = text.split("\n\n").next().unwrap_or_default();
     let words: Vec<&str> = said.trim_start_matches("error: ").split_whitespace().collect();
-    words.join(" ")
+    format!("{} (see --help)", words.join(" "))
 }
 
 /// Returns a value as indented JSON.

@@ -8,11 +8,11 @@ use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::history::{History, HistoryOptions};
 use traces_tables::input::{InputFile, InputHash};
-use warnings::Note;
+use warnings::{Note, Problem, problem};
 
 use crate::cache::Cache;
 use crate::format::Reader;
-use crate::over_time::{ONLY_TABLES, check_within, hours};
+use crate::over_time::{check_within, hours, only_tables};
 use crate::parsed::uncut;
 use crate::recognise::{resolve, tell_format};
 use crate::source::{Derivation, Source};
@@ -20,8 +20,12 @@ use crate::stream::Holding;
 use crate::trace::{Trace, Workload, finish};
 use crate::{cell_folder, formats, manifests, part, reading, scaled};
 
-const ONLY_REPLAYED: &str =
-    "a recording can only be replayed; to pack a cluster, give its dump to --manifests";
+fn only_replayed() -> Problem {
+    problem!(
+        UnfitTrace,
+        "a recording can only be replayed; to pack a cluster, give its dump to {--manifests}"
+    )
+}
 
 /// Reads the trace that `source` names: a bundled one, or `FORMAT:PATH` ([`Format::all`](crate::Format::all)).
 ///
@@ -49,24 +53,27 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     let (source, sha256) = (history.source.clone(), history.sha256.clone());
     let wrong = |problem| TraceError::BadSource { given: source.clone(), problem };
     if history.cell.kube.is_some() {
-        return Err(wrong(ONLY_REPLAYED.to_owned()));
+        return Err(wrong(only_replayed()));
     }
     if history.generator.is_some() {
-        return Err(wrong(ONLY_TABLES.to_owned()));
+        return Err(wrong(only_tables()));
     }
     if history.has_steps() {
         return Err(wrong(
-            "its work is in steps, so only a replay with --speeds knows what runs at a time"
-                .to_owned(),
+            problem!(
+                UnfitTrace,
+                "its work is in steps, so only a replay with {--speeds} knows what runs at a time"
+            )
+            .to_owned(),
         ));
     }
     let time_us = if at == "peak" {
         Ok(history.peak_us())
     } else {
-        reading::time_us("--at", at, history.begin_us)
+        reading::time_us("at", at, history.begin_us)
     };
     let time_us = time_us.map_err(wrong)?;
-    check_within("--at", time_us, &history).map_err(wrong)?;
+    check_within("at", time_us, &history).map_err(wrong)?;
     let mut examiner = Examiner::of(history.doctor.clone());
     examiner.tell_of_option("at", Note::Moment { hours: time_us as f64 / 3.6e9 });
     let is_misjudged = |(index, job): (usize, &cell::Job)| {
@@ -78,7 +85,11 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     }
     let cell = history.moment(time_us);
     if cell.jobs.is_empty() || cell.machines.is_empty() {
-        return Err(wrong(format!("nothing runs at {}; try --at peak", hours(time_us))));
+        return Err(wrong(problem!(
+            BadValue,
+            "nothing runs at {time}; try {--at=peak}",
+            time = hours(time_us)
+        )));
     }
     Ok(Trace { source, cell, workload: Workload::All, doctor: examiner.finish(), sha256 })
 }
@@ -92,7 +103,7 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
 pub fn with_arrivals(trace: Trace, path: &Path) -> Result<(Trace, Vec<JobId>), TraceError> {
     if trace.cell.kube.is_some() {
         let problem = "jobs cannot be added to a Kubernetes cluster".to_owned();
-        return Err(TraceError::BadSource { given: trace.source, problem });
+        return Err(TraceError::BadSource { given: trace.source, problem: problem.into() });
     }
     let path = path.to_str().map_or_else(|| path.to_owned(), traces_tables::input::path);
     let (cell, jobs) = cell_folder::arrive(trace.cell, &path)?;
@@ -121,19 +132,27 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError>
     }
     let format = formats::of(named)?;
     if format.name == manifests::recording::FORMAT.name {
-        return Err(named.error(ONLY_REPLAYED));
+        return Err(named.error(only_replayed()));
     }
     if named.reading.from.is_some() || named.reading.length.is_some() {
-        return Err(
-            named.error("--from and --for are for replays; --at chooses the moment to pack")
-        );
+        return Err(named.error(problem!(
+            Conflict,
+            "{--from} and {--for} are for replays; {--at} chooses the moment to pack"
+        )));
     }
     if named.reading.catalogue.is_some() {
-        return Err(named.error("--catalogue is an option of replays and of `optimizer compact`"));
+        return Err(named.error(problem!(
+            Conflict,
+            "{--catalogue} is an option of replays and of `optimizer compact`"
+        )));
     }
     // `optimizer compact` reads its catalogue itself.
     if let Some(part) = named.side_columns.iter().find(|part| !part.starts_with("catalogue.")) {
-        return Err(named.error(format!("--columns {part}: only a replay reads that table")));
+        return Err(named.error(problem!(
+            Conflict,
+            "{--columns=<part>}: only a replay reads that table",
+            part
+        )));
     }
     if let Some(at) = &named.reading.at {
         return moment(
@@ -142,10 +161,11 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError>
         );
     }
     let Some(snapshot) = format.snapshot else {
-        return Err(named.error(
+        return Err(named.error(problem!(
+            UnfitTrace,
             "its jobs come one after another and never were in the cell at once: use \
-             `fauxmaster replay`, or choose a moment with --at TIME or --at peak",
-        ));
+             `fauxmaster replay`, or choose a moment with {--at} TIME or {--at=peak}"
+        )));
     };
     let parse = || {
         let mut reader = Reader::new(named, options, HistoryOptions::default());

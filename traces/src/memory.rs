@@ -7,6 +7,7 @@ use std::fs;
 use std::path::Path;
 
 use traces_model::error::TraceError;
+use warnings::{Problem, problem};
 
 /// Less than the bytes that a task takes in a history. We measured 530 for the history and its replay together.
 const HISTORY_BYTES_A_TASK: u64 = 200;
@@ -45,11 +46,29 @@ pub enum Held<'a> {
     /// They are alive at the same time.
     Alive,
     /// They are the whole trace, which this option or policy needs, if it is known.
-    Whole(Option<&'a str>),
+    Whole(Option<Cause<'a>>),
     /// They stand for the rows of a table that is being read.
     Rows,
     /// They stand for the samples of usage that are sorted at a time.
     Samples,
+}
+
+/// What needs a whole trace in memory.
+#[derive(Clone, Copy, Debug)]
+pub enum Cause<'a> {
+    /// Options, written as in the sentence of a [`Problem`].
+    Options(&'static str),
+    /// The policy of this name.
+    Policy(&'a str),
+}
+
+impl Cause<'_> {
+    fn words(self) -> Problem {
+        match self {
+            Self::Options(sentence) => Problem::of_options(sentence),
+            Self::Policy(policy) => problem!("the policy {policy}", policy),
+        }
+    }
 }
 
 /// The memory that one limit leaves.
@@ -93,33 +112,48 @@ impl Need<'_> {
         })
     }
 
-    fn problem(self, bytes: u64, limit: &str) -> String {
+    fn problem(self, bytes: u64, limit: &str) -> Problem {
         let Self { task_count, replay_count, .. } = self;
         let (tasks, cuts) = match self.of {
             Held::Alive => (
                 format!("the {task_count} tasks that are alive at a time"),
-                "--from and --for, or part:N:TRACE",
+                problem!("{--from} and {--for}, or part:N:TRACE"),
             ),
-            Held::Whole(_) => (format!("{task_count} tasks"), "--until or part:N:TRACE"),
-            Held::Rows => {
-                (format!("its {task_count} rows"), "another tool, into a file with fewer rows")
+            Held::Whole(_) => {
+                (format!("{task_count} tasks"), problem!("{--until} or part:N:TRACE"))
             }
+            Held::Rows => (
+                format!("its {task_count} rows"),
+                "another tool, into a file with fewer rows".into(),
+            ),
             Held::Samples => (
                 format!("the {task_count} samples that are sorted at a time"),
-                "another tool, into fewer samples for each job",
+                "another tool, into fewer samples for each job".into(),
             ),
         };
         let (replays, threads) = match replay_count {
-            0 | 1 => (String::new(), ""),
-            _ => (format!(" in each of {replay_count} replays"), "use fewer --threads, or "),
+            0 | 1 => (String::new(), Problem::default()),
+            _ => (
+                format!(" in each of {replay_count} replays"),
+                problem!("use fewer {--threads}, or "),
+            ),
         };
         let cause = match self.of {
-            Held::Whole(Some(cause)) => format!("; {cause} needs the whole trace in memory"),
-            Held::Whole(None) | Held::Alive | Held::Rows | Held::Samples => String::new(),
+            Held::Whole(Some(cause)) => {
+                problem!("; {cause} needs the whole trace in memory", cause = cause.words())
+            }
+            Held::Whole(None) | Held::Alive | Held::Rows | Held::Samples => Problem::default(),
         };
-        format!(
-            "{tasks}{replays} need more memory than there is: at least {} MiB more, and {limit}; {threads}cut the trace with {cuts}{cause}",
-            bytes.div_ceil(1 << 20)
+        problem!(
+            TooLarge,
+            "{tasks}{replays} need more memory than there is: at least {mib} MiB more, and {limit}; {threads}cut the trace with {cuts}{cause}",
+            tasks,
+            replays,
+            mib = bytes.div_ceil(1 << 20),
+            limit,
+            threads,
+            cuts,
+            cause
         )
     }
 }
@@ -216,7 +250,10 @@ mod tests {
 
     #[test]
     fn the_error_says_what_to_cut() {
-        let need = Need { replay_count: 4, ..Need::of_new(1 << 40, Held::Whole(Some("--speeds"))) };
+        let need = Need {
+            replay_count: 4,
+            ..Need::of_new(1 << 40, Held::Whole(Some(Cause::Options("{--speeds}"))))
+        };
         let error = need.check("jobs:a.csv").unwrap_err().to_string();
         for part in
             ["in each of 4 replays", "fewer --threads", "--until", "--speeds needs the whole trace"]

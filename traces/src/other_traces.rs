@@ -34,7 +34,8 @@ pub(crate) fn named(file: &InputFile, error: TraceError) -> TraceError {
             problem: format!(
                 "this is {trace}, but `openb` reads the lists of cluster-trace-gpu-v2023: \
                  try `jobs:` or `google-2019:`"
-            ),
+            )
+            .into(),
         },
     }
 }

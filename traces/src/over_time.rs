@@ -4,9 +4,9 @@ use traces_kube::recording::pools::price_nodes;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::history::{History, HistoryOptions};
+use warnings::{Code, Problem, problem};
 
 use crate::format::Format;
-use crate::machines;
 use crate::machines::catalogue::Catalogue;
 use crate::parsed::uncut;
 use crate::reading::{self, MachineForm};
@@ -15,8 +15,12 @@ use crate::source::Source;
 use crate::stream::{Holding, Recording};
 use crate::{formats, part};
 
-pub(crate) const ONLY_TABLES: &str =
-    "the events of a synthetic trace can only be cut as tables: write `google-2011:DIR --tables`";
+pub(crate) fn only_tables() -> Problem {
+    problem!(
+        UnfitTrace,
+        "the events of a synthetic trace can only be cut as tables: write `google-2011:DIR --tables`"
+    )
+}
 
 /// Reads what happened from outside in the trace that `source` names.
 ///
@@ -40,7 +44,7 @@ pub fn history(
 /// Returns whether an error says that a table of jobs has no machines, and that `--cluster infer` would give it some.
 #[must_use]
 pub fn can_infer_machines(error: &TraceError) -> bool {
-    matches!(error, TraceError::BadSource { problem, .. } if problem.contains(machines::PROPOSAL))
+    matches!(error, TraceError::BadSource { problem, .. } if problem.code() == Code::InferableMachines)
 }
 
 pub(crate) fn read_recording(
@@ -83,7 +87,7 @@ pub(crate) fn read_recording(
             options,
             of,
             MachineForm::Complete,
-            Holding::Whole(Some("--catalogue with this format")),
+            Holding::Whole(Some("{--catalogue} with this format")),
         )?;
         let history = &mut recording.history;
         let applied = if history.cell.kube.is_some() {
@@ -109,9 +113,12 @@ fn read_window(
         return part_over_time(&named, part?, options, of, holding);
     }
     named.reading.machine_form = form;
-    let wrong = |problem: String| named.error(problem);
+    let wrong = |problem: Problem| named.error(problem);
     if named.reading.at.is_some() {
-        return Err(named.error("--at is for packing; --from and --for choose a window"));
+        return Err(named.error(problem!(
+            Conflict,
+            "{--at} is for packing; {--from} and {--for} choose a window"
+        )));
     }
     let length_us = named.reading.length_us().map_err(wrong)?;
     let from_us = |begin_us| {
@@ -119,22 +126,22 @@ fn read_window(
             .reading
             .from
             .as_ref()
-            .map_or(Ok(begin_us), |it| reading::time_us("--from", it, begin_us))
+            .map_or(Ok(begin_us), |it| reading::time_us("from", it, begin_us))
     };
     if length_us.is_some() && of.until_us < u64::MAX {
-        return Err(named.error("--for and --until exclude each other"));
+        return Err(named.error(problem!(Conflict, "{--for} and {--until} exclude each other")));
     }
     let mut recording = uncut(&named, options, of, holding)?;
     let history = &recording.history;
     if history.generator.is_some() && (length_us.is_some() || named.reading.from.is_some()) {
-        return Err(named.error(ONLY_TABLES));
+        return Err(named.error(only_tables()));
     }
     let from_us = from_us(history.begin_us).map_err(wrong)?;
     if named.reading.from.is_some() {
         if history.has_steps() {
-            return Err(named.error("--from needs run times, and its work is in steps; --warm-up leaves a beginning out"));
+            return Err(named.error(problem!(UnfitTrace, "{--from} needs run times, and its work is in steps; {--warm-up} leaves a beginning out")));
         }
-        check_within("--from", from_us, history).map_err(wrong)?;
+        check_within("from", from_us, history).map_err(wrong)?;
     }
     if named.reading.from.is_some() || length_us.is_some() {
         recording = recording.change(&mut |mut piece| {
@@ -162,7 +169,7 @@ fn part_over_time(
     let of_whole = Holding::Streamed(holding.sizes());
     let whole = read_recording(part.of.clone(), options, of, MachineForm::Complete, of_whole)?;
     if whole.history.generator.is_some() {
-        return Err(source.error(ONLY_TABLES));
+        return Err(source.error(only_tables()));
     }
     if whole.history.cell.kube.is_some() {
         return Err(source.error("a Kubernetes cluster cannot be divided"));
@@ -177,12 +184,16 @@ pub(crate) fn hours(time_us: u64) -> String {
     format!("{:.2} h", time_us as f64 / 3.6e9)
 }
 
-pub(crate) fn check_within(option: &str, time_us: u64, history: &History) -> Result<(), String> {
+pub(crate) fn check_within(option: &str, time_us: u64, history: &History) -> Result<(), Problem> {
     if (history.begin_us..=history.end_us).contains(&time_us) {
         return Ok(());
     }
     let (begin, end) = (hours(history.begin_us), hours(history.end_us));
-    Err(format!(
-        "{option} is not within {begin} to {end} on the trace's clock; begin+TIME counts from the first"
+    Err(problem!(
+        BadValue,
+        "{option:--} is not within {begin} to {end} on the trace's clock; begin+TIME counts from the first",
+        option,
+        begin,
+        end
     ))
 }

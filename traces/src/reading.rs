@@ -8,6 +8,7 @@
 use std::fmt::Write as _;
 
 use traces_tables::mapped::{SIDE_TABLES, units};
+use warnings::{Problem, problem};
 
 /// How a trace is read. Each value is as the option of the same name has it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -148,8 +149,10 @@ impl Reading {
     ///
     /// # Errors
     /// If it is no duration.
-    pub fn length_us(&self) -> Result<Option<u64>, String> {
-        let wrong = |text| format!("--for {text} is no duration, such as 90m, 6h or 2d");
+    pub fn length_us(&self) -> Result<Option<u64>, Problem> {
+        let wrong = |text: &str| {
+            problem!(BadValue, "{--for=<text>} is no duration, such as 90m, 6h or 2d", text)
+        };
         self.length.as_ref().map(|text| duration_us(text).ok_or_else(|| wrong(text))).transpose()
     }
 }
@@ -190,9 +193,13 @@ fn duration_us(text: &str) -> Option<u64> {
     u64::try_from(traces_tables::rows::rounded(us)).ok()
 }
 
-pub(crate) fn time_us(option: &str, text: &str, begin_us: u64) -> Result<u64, String> {
+pub(crate) fn time_us(option: &str, text: &str, begin_us: u64) -> Result<u64, Problem> {
     Reading::time_us(text, begin_us).ok_or_else(|| {
-        format!("{option} {text}: write a time on the trace's clock, such as 6h, or begin+6h")
+        problem!(
+            BadValue,
+            "{given:--}: write a time on the trace's clock, such as 6h, or begin+6h",
+            given = format!("{option}={text}")
+        )
     })
 }
 

@@ -17,7 +17,7 @@ use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{
     Choice, Conflict, Field, Opening, Schema, Table, TableOptions, is_known, with_date_order,
 };
-use warnings::Note;
+use warnings::{Note, problem};
 
 use crate::job_fields::BESIDE_JOBS;
 use crate::remarks::Remarks;
@@ -134,7 +134,10 @@ fn value_columns(
     });
     if columns.len() > SERIES_COUNT_MAX {
         let problem = format!("it has more than {SERIES_COUNT_MAX} columns");
-        return Err(TraceError::Unreadable { file: table.records.file.label.to_string(), problem });
+        return Err(TraceError::Unreadable {
+            file: table.records.file.label.to_string(),
+            problem: problem.into(),
+        });
     }
 
     // The error about a wrong value in the only column says more than "no values".
@@ -203,7 +206,9 @@ fn read_samples(
             None => Err(mapping.error(
                 records,
                 field,
-                "has no value; to let the previous row's value hold, add --lenient",
+                problem!(
+                    "has no value; to let the previous row's value hold, add {--lenient=true}"
+                ),
             )),
         };
         let values = fields.iter().map(value).collect::<Result<_, _>>()?;
@@ -229,7 +234,10 @@ fn read_samples(
     table.refuse_conflicts(conflicts, examiner)?;
     if samples.is_empty() || fields.is_empty() {
         let problem = format!("it has no values{}", examiner.why_no_rows());
-        return Err(TraceError::Unreadable { file: table.records.file.label.to_string(), problem });
+        return Err(TraceError::Unreadable {
+            file: table.records.file.label.to_string(),
+            problem: problem.into(),
+        });
     }
     Ok(Samples { rows: samples, day_number_advice: table.advice_about_day_numbers(TIME) })
 }

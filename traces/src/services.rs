@@ -69,7 +69,7 @@ pub(crate) fn history(
     if let Some(first) = too_large.iter().map(|service| &service.name).min() {
         let note = Note::OversizedServices { service_count: too_large.len(), first: first.clone() };
         if services.is_empty() {
-            return Err(source.error(note.to_string()));
+            return Err(source.error(note));
         }
         reader.examiner.tell(&source.format, note);
     }

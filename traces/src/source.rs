@@ -6,6 +6,7 @@ use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_tables::input;
 use traces_tables::mapped::{Choice, TableOptions};
+use warnings::Problem;
 
 use crate::reading::{Reading, unescape};
 
@@ -98,7 +99,7 @@ impl Source {
     }
 
     /// Returns the error for this source.
-    pub(crate) fn error(&self, problem: impl Into<String>) -> TraceError {
+    pub(crate) fn error(&self, problem: impl Into<Problem>) -> TraceError {
         TraceError::BadSource { given: self.given.clone(), problem: problem.into() }
     }
 

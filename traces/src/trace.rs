@@ -49,7 +49,7 @@ pub(crate) fn finish(
         }
         let unread = doctor.unread_file_names();
         let problem = format!("it has no {what}; these files were found but not read: {unread}");
-        Err(TraceError::BadSource { given, problem })
+        Err(TraceError::BadSource { given, problem: problem.into() })
     };
     // Use the terms of the input format.
     let (machine, job) = if cell.kube.is_some() { ("node", "pod") } else { ("machine", "job") };

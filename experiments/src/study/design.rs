@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use warnings::problem;
 
 use super::code::parameter_name;
 use super::file::{Map, Mistake, Quick, Seeds, Study, hint, mistake};
@@ -106,7 +107,10 @@ pub(super) fn design(
         (false, _) => &Quick::default(),
         (true, Some(quick)) => quick,
         (true, None) => {
-            return mistake("quick", "--quick needs this field, which says what to replace");
+            return mistake(
+                "quick",
+                problem!(MissingOption, "{--quick} needs this field, which says what to replace"),
+            );
         }
     };
     if let Some(name) = quick.vary.keys().find(|name| !study.vary.contains_key(*name)) {

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use warnings::{Problem, problem};
 
 use crate::chart::look::{Hue, Marker};
 
@@ -353,12 +354,12 @@ pub(super) enum Error {
 pub(super) struct Mistake {
     /// Path of the field, such as `vary.policy[2]`.
     pub field: String,
-    pub problem: String,
+    pub problem: Problem,
 }
 
 pub(super) fn mistake<T>(
     field: impl Into<String>,
-    problem: impl Into<String>,
+    problem: impl Into<Problem>,
 ) -> Result<T, Mistake> {
     Err(Mistake { field: field.into(), problem: problem.into() })
 }
@@ -421,8 +422,9 @@ pub(super) fn error_in(
     lines: &Lines,
     Mistake { field, problem }: Mistake,
 ) -> anyhow::Error {
-    let place = file.map(|file| format!("{file}:{}: ", lines.of(&field)));
-    anyhow!("{}field `{field}`: {problem}", place.unwrap_or_default())
+    let place =
+        file.map_or_default(|file| problem!("{file}:{line}: ", file, line = lines.of(&field)));
+    problem!(BadField, "{place}field `{field}`: {problem}", place, field, problem).into()
 }
 
 impl Source {

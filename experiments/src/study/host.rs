@@ -8,6 +8,7 @@ use fauxmaster::measure::Measured;
 pub use fauxmaster::measure::WithPolicy;
 use fauxmaster::metrics::distinct;
 use fauxmaster::policy_files;
+use warnings::Spelling;
 
 use super::code::{Call, Code};
 use crate::manifest::OwnPolicies;
@@ -89,9 +90,9 @@ pub trait Host: Debug + Sync {
         self.with_policy(call.policy, call.is_replay, run)
     }
 
-    /// Returns how the user turns on the option with this name, such as `with-inputs`.
-    fn spell_flag(&self, name: &str) -> String {
-        format!("--{name}")
+    /// Returns how the user writes options.
+    fn spelling(&self) -> Spelling {
+        Spelling::CommandLine
     }
 
     /// Shows how far the runs are.

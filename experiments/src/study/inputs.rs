@@ -13,6 +13,7 @@ use anyhow::{Context, ensure};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use traces::input::{Substitute, input_path};
+use warnings::problem;
 
 use super::plan::Plan;
 use super::report::{is_inside, rename_to_backup};
@@ -321,10 +322,14 @@ pub(super) fn check(folder: &Path, inputs: &[Input], note: &dyn Fn(&str)) -> any
         if missing.len() > NAMED_MAX { ", and others that `manifest.json` lists" } else { "" };
     ensure!(
         missing.is_empty(),
-        "cannot find {} of the study: {}{others}; relative paths start at the working directory, and the study's author \
-         can store all input files in its folder by adding the option --with-inputs",
-        counted(missing.len(), "input file"),
-        named.join(", ")
+        problem!(
+            Unreadable,
+            "cannot find {file_count} of the study: {files}{others}; relative paths start at the working directory, and the study's author \
+         can store all input files in its folder by adding the option {--with-inputs}",
+            file_count = counted(missing.len(), "input file"),
+            files = named.join(", "),
+            others
+        )
     );
     Ok(())
 }

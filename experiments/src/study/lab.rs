@@ -10,10 +10,12 @@ use anyhow::{Context, anyhow, ensure};
 use fauxmaster::measure::observe::{Observer, Stage};
 use fauxmaster::measure::settings::{Settings, comparable_defaults, settings_of};
 use fauxmaster::measure::{Input, Measured, Setup, program_hash};
+use fauxmaster::problems::{problem_of, problem_of_usage};
 use fauxmaster::run::Run as Replay;
 use scheduler::Policy;
 use serde::{Deserialize, Serialize};
 use traces::input::{Substitute, with_inputs};
+use warnings::Problem;
 
 use super::code::Call;
 use super::file::{Map, Run};
@@ -142,7 +144,7 @@ pub(super) enum Refusal {
 
 pub(super) const PER_PROCESSOR: &str = "--per-processor";
 
-type Reading = Arc<OnceLock<Result<Arc<Input>, String>>>;
+type Reading = Arc<OnceLock<Result<Arc<Input>, Problem>>>;
 
 /// The traces and options of this process.
 pub(super) struct Lab<'h> {
@@ -222,18 +224,18 @@ impl<'h> Lab<'h> {
     fn setup(&self, run: Run, arguments: &[String], resample: bool) -> anyhow::Result<Setup> {
         let parser = self.parsers[run as usize].get_or_init(|| Mutex::new(run.command().parser()));
         let matches = lock(parser).try_get_matches_from_mut(arguments);
-        let matches = matches.map_err(|error| anyhow!(terminal::usage_problem(&error)))?;
+        let matches = matches.map_err(|error| problem_of_usage(&error))?;
         Setup::new(run.command(), &matches, resample)
     }
 
     fn input(&self, setup: &Setup) -> anyhow::Result<Arc<Input>> {
         let reading = Arc::clone(lock(&self.inputs).entry(setup.input_key()).or_default());
         let read = || {
-            let input = setup.read().map_err(|error| format!("{error:#}"))?;
+            let input = setup.read().map_err(|error| problem_of(&error))?;
             self.tell_once(&self.notes(&input));
             Ok(Arc::new(input))
         };
-        reading.get_or_init(read).clone().map_err(anyhow::Error::msg)
+        Ok(reading.get_or_init(read).clone()?)
     }
 
     /// Checks that the memory holds so many runs at a time, on each trace that has been read.

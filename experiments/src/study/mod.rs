@@ -394,7 +394,7 @@ fn finish(
         status.warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
     status.text = warnings + &std::mem::take(&mut files.text);
     files.explanations = why::update_pages(plan, records, &store.folder, lab)?;
-    let with_inputs = host.spell_flag("with-inputs");
+    let with_inputs = host.spelling().option("with-inputs=true");
     status.text += &why::pointers(plan, &files.explanations, &store.folder, &with_inputs);
     status.failed_controls = std::mem::take(&mut files.failed_controls);
     files.write(&store.folder, plan, records, status.failures.clone(), &inputs, &|it| {

@@ -7,7 +7,9 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use fauxmaster::focus::metrics_for;
 use fauxmaster::metrics::distinct;
-use fauxmaster::run::WarmUpTooLong;
+use fauxmaster::problems::problem_of;
+use warnings::problem;
+
 use fauxmaster::skewed_interval::Sampling;
 use serde::{Deserialize, Serialize};
 
@@ -388,7 +390,7 @@ impl Planned {
                         setting.field == mistake.field && setting.uses_seed() && setting.value.to_string().contains(FRAMES)
                     };
                     if settings.iter().any(is_of_function) && seed != self.design.seeds[0] {
-                        mistake.problem += "; a Python function makes the table of each seed, so only the study's script can add seeds";
+                        mistake.problem = problem!("{problem}; a Python function makes the table of each seed, so only the study's script can add seeds", problem = mistake.problem);
                     }
                     mistake
                 })?;
@@ -454,23 +456,32 @@ impl Seeded {
     }
 }
 
-/// Finds the field of a refusal: that of an option which the message names, a varied one if possible.
+/// Finds the field of a refusal: that of an option which the error names, a varied one if possible.
 fn blame(refusal: Refusal, settings: &[Setting], configuration: &str) -> Mistake {
-    let (usual, error) = match refusal {
-        Refusal::Options(error) if error.is::<WarmUpTooLong>() => (["until", "trace"], error),
-        Refusal::Options(error) => (["policy", "policy"], error),
-        Refusal::Trace(error) => (["trace", "manifests"], error),
+    let (problem, usual) = match refusal {
+        Refusal::Options(error) => match problem_of(&error) {
+            problem if problem.code() == warnings::Code::WarmUpTooLong => {
+                (problem, ["until", "trace"])
+            }
+            problem => (problem, ["policy", "policy"]),
+        },
+        Refusal::Trace(error) => (problem_of(&error), ["trace", "manifests"]),
     };
-    let problem = format!("{error:#}");
-    let named = problem
-        .split(|it: char| !it.is_ascii_lowercase() && it != '-')
-        .filter_map(|it| it.strip_prefix("--"));
+    let named = problem.options();
     let field = |name: &str| match name {
         "resample" => Some("resample"),
         name => settings.iter().find(|it| it.name == name).map(|it| it.field.as_str()),
     };
-    let field = named.chain(usual).chain(["trace"]).find_map(field).unwrap_or("options");
-    let context =
-        if configuration.is_empty() { String::new() } else { format!(" (with {configuration})") };
-    Mistake { field: field.to_owned(), problem: problem + &context }
+    let field = named
+        .iter()
+        .map(String::as_str)
+        .chain(usual)
+        .chain(["trace"])
+        .find_map(field)
+        .unwrap_or("options");
+    let problem = match configuration {
+        "" => problem,
+        _ => problem!("{problem} (with {configuration})", problem, configuration),
+    };
+    Mistake { field: field.to_owned(), problem }
 }

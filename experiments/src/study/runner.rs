@@ -7,6 +7,7 @@ use std::path::{Path, absolute};
 use anyhow::{anyhow, ensure};
 use rayon::ThreadPoolBuildError;
 use serde::{Deserialize, Serialize};
+use warnings::problem;
 
 use super::bundle::Bundling;
 use super::code::Code;
@@ -41,11 +42,17 @@ impl StudyArgs {
         ensure!(
             self.submits_arrays()
                 || self.sbatch.is_empty() && self.retries.is_none() && !self.detach,
-            "--retries, --detach and options after `--` need --on slurm or --on cell"
+            problem!(
+                MissingOption,
+                "{--retries}, {--detach} and options after `--` need {--on=slurm} or {--on=cell}"
+            )
         );
         ensure!(
             self.delegates() || self.bundle.is_none(),
-            "--bundle needs --on slurm, --on cell or --print-commands"
+            problem!(
+                MissingOption,
+                "{--bundle} needs {--on=slurm}, {--on=cell} or {--print-commands}"
+            )
         );
         if self.submits_arrays() && !self.dry_run {
             submission::check(&self.sbatch, self.cell().as_ref())

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::bail;
 use serde_json::{Value, json};
+use warnings::problem;
 
 use super::benchmark::source_of;
 use super::design::setting_name;
@@ -162,9 +163,11 @@ pub(super) fn upgrade_suite(suite: &mut Map) -> Result<(), Mistake> {
 /// Whether the value of `--suite` is the name that the built-in suite had. A file with such a name comes first.
 pub(super) fn names_built_in_suite(path: &Path) -> anyhow::Result<bool> {
     match path.to_str().filter(|_| !path.is_file()) {
-        Some(name @ ("v1" | "v2")) => bail!(
-            "suite {name} is gone: leave out --suite, or give the `suite.yaml` that an output folder of suite {name} holds"
-        ),
+        Some(name @ ("v1" | "v2")) => bail!(problem!(
+            BadValue,
+            "suite {name} is gone: leave out {--suite}, or give the `suite.yaml` that an output folder of suite {name} holds",
+            name
+        )),
         name => Ok(name == Some("v3")),
     }
 }

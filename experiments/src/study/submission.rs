@@ -13,6 +13,7 @@ use std::{fs, thread};
 
 use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
+use warnings::problem;
 
 use super::bundle::{Bundling, Written};
 use super::host::Host;
@@ -70,9 +71,7 @@ fn array_size(config: &str) -> usize {
 fn with_advice(error: anyhow::Error, task_count: usize) -> anyhow::Error {
     let said = error.to_string();
     match ["MaxSubmit", "GrpSubmit", "job submit limit"].iter().any(|it| said.contains(it)) {
-        true => anyhow::anyhow!(
-            "{said}; each of the array's {task_count} tasks counts as a job, and a larger --bundle makes fewer"
-        ),
+        true => problem!(TooLarge, "{said}; each of the array's {task_count} tasks counts as a job, and a larger {--bundle} makes fewer", said, task_count).into(),
         false => error,
     }
 }

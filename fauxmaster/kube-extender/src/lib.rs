@@ -36,6 +36,7 @@ use kube_watch::Update;
 use scheduler::Policy;
 use scheduler::advisor::Advisor;
 use tokio::sync::oneshot;
+use warnings::problem;
 
 use self::decider::Decider;
 pub use self::decision::{Decision, Outcome, Report};
@@ -92,9 +93,12 @@ impl Extender {
     ) -> anyhow::Result<Self> {
         ensure!(
             options.listen.ip().is_loopback(),
-            "--listen {}: kube-scheduler's calls are not authenticated, so this has to be a loopback address; --monitor \
+            problem!(
+                BadValue,
+                "{--listen=<listen>}: kube-scheduler's calls are not authenticated, so this has to be a loopback address; {--monitor} \
              offers /healthz and /metrics to other hosts",
-            options.listen
+                listen = options.listen
+            )
         );
         let advisor = advisor_for(&options)?;
         let bind = |address| {

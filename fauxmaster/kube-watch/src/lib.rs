@@ -25,6 +25,7 @@ use kube::Config;
 use kube::config::KubeConfigOptions;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
+use warnings::problem;
 
 use self::follow::Follower;
 use self::session::Session;
@@ -119,7 +120,12 @@ impl Cluster {
                 let context = context
                     .map(str::to_owned)
                     .or_else(|| file.current_context.clone())
-                    .context("the kubeconfig has no current context: add --context")?;
+                    .ok_or_else(|| {
+                    problem!(
+                        MissingOption,
+                        "the kubeconfig has no current context: add {--context}"
+                    )
+                })?;
                 let names = Vec::from_iter(file.contexts.iter().map(|known| known.name.as_str()));
                 anyhow::ensure!(
                     names.contains(&context.as_str()),

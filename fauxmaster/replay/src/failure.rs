@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use warnings::Problem;
+
 use crate::report::Unbalanced;
 
 /// Error: a replay has no valid result.
@@ -9,8 +11,8 @@ use crate::report::Unbalanced;
 pub enum Failure {
     /// Tasks were lost or counted twice.
     Unbalanced(Unbalanced),
-    /// The replay was stopped because it made no progress or broke an invariant. The text gives the user the cause.
-    Stopped(String),
+    /// The replay was stopped because it made no progress or broke an invariant.
+    Stopped(Problem),
 }
 
 impl From<Unbalanced> for Failure {
@@ -23,7 +25,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unbalanced(error) => error.fmt(f),
-            Self::Stopped(message) => f.write_str(message),
+            Self::Stopped(problem) => problem.fmt(f),
         }
     }
 }

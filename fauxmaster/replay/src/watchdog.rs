@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use traces_model::history::{History, TaskNumber};
+use warnings::{Problem, problem};
 
 use crate::records::{EndCause, seconds};
 
@@ -109,7 +110,7 @@ impl Watchdog {
         step: &str,
         oldest_attempt_us: Option<u64>,
         task_name: impl Fn(TaskNumber) -> String,
-    ) -> Option<String> {
+    ) -> Option<Problem> {
         if let Some(stop) = self.thrashing.take() {
             self.futile_evictions.clear();
             // A task that runs undisturbed will end, which may end the evictions too.
@@ -120,12 +121,14 @@ impl Watchdog {
                 Some(_) => "shorter checkpoint intervals or cheaper preemptions would keep work",
                 None => "a shorter start delay or grace period would let the task start",
             };
-            return Some(format!(
-                "since {} s no task has kept any work, while task {} has lost its machine {FUTILE_EVICTIONS_MAX} times, last \
-                 {}; {advice}, and --until ends a replay",
-                seconds(self.first_futile_eviction_us),
-                task_name(stop.task),
-                stop.describe_cause()
+            return Some(problem!(
+                "since {seconds} s no task has kept any work, while task {task} has lost its machine {count} times, last \
+                 {last_cause}; {advice}, and {--until} ends a replay",
+                seconds = seconds(self.first_futile_eviction_us),
+                task = task_name(stop.task),
+                last_cause = stop.describe_cause(),
+                count = FUTILE_EVICTIONS_MAX,
+                advice
             ));
         }
 
@@ -137,7 +140,11 @@ impl Watchdog {
             ),
             None => format!("{step} is due again and again"),
         };
-        Some(format!("the clock has stood still for {} steps: {cause}", self.step_count_max))
+        Some(problem!(
+            "the clock has stood still for {count} steps: {cause}",
+            count = self.step_count_max,
+            cause
+        ))
     }
 }
 

@@ -5,6 +5,7 @@ use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use scheduler::{Slot, Snapshot};
 use traces::Trace;
+use warnings::problem;
 
 use super::{CompactError, CompactOptions};
 use crate::bound::amounts;
@@ -105,13 +106,19 @@ impl CompactRules {
     pub fn check_for(self, trace: &Trace, options: &CompactOptions) -> anyhow::Result<()> {
         anyhow::ensure!(
             !self.changes_cell() || trace.cell.kube.is_none(),
-            "Kubernetes objects state their own spreading, zones and taints, so --spread, --spread-services, --racks, \
-             --taint-gpu-nodes and --whole-gpus do not apply"
+            problem!(
+                UnfitTrace,
+                "Kubernetes objects state their own spreading, zones and taints, so {--spread}, {--spread-services}, {--racks}, \
+             {--taint-gpu-nodes} and {--whole-gpus} do not apply"
+            )
         );
         anyhow::ensure!(
             !self.spread || options.policy.abilities().spreads,
-            "--spread: {} gives no weight to spreading",
-            options.policy.name()
+            problem!(
+                Conflict,
+                "{--spread}: {name} gives no weight to spreading",
+                name = options.policy.name()
+            )
         );
         self.operations().check(&trace.cell)
     }

@@ -1,11 +1,11 @@
 //! An [inflation](crate::inflate) as a run of a study: the experiment of the FGD paper.
 
-use anyhow::Context;
 use scheduler::Policy;
 use traces::Trace;
 
 use super::{Curve, Measured};
 use crate::args::{TraceArgs, choose_policy};
+use crate::problems::OfOption;
 use crate::{InflateOptions, InflationPoint, inflate};
 
 /// The GPU demand at which arrivals end, in percent of the cell's capacity: the paper's `tune` of 1.3.
@@ -36,7 +36,7 @@ impl InflateShape {
     ) -> anyhow::Result<Measured> {
         let options =
             InflateOptions { policy: self.policy_or(custom)?, seed, until_percent: UNTIL_PERCENT };
-        let by_percent = inflate(trace, &options).context("--trace")?;
+        let by_percent = inflate(trace, &options).of_option("trace")?;
 
         let mut measured = Measured::default();
         let mut add = |name: &str, value: fn(&InflationPoint) -> f64| {

@@ -30,6 +30,7 @@ use replay::{Options, Report, Watch};
 use scheduler::Policy;
 use traces::Trace;
 use traces::stream::Sizes;
+use warnings::{Problem, problem};
 use xxhash_rust::xxh3::Xxh3;
 
 use self::inflation::InflateShape;
@@ -40,6 +41,7 @@ use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs}
 use crate::kube::final_drain::LastState;
 use crate::kube::real::{self, RealScheduler};
 use crate::metered::Coverage;
+use crate::problems::{OfOption, problem_of};
 use crate::run::{Run, RunConfig};
 use crate::transform::{Transform, TransformArgs, compact_transformed};
 use crate::work::{Work, is_enough};
@@ -246,7 +248,7 @@ impl Setup {
         if let Shape::Replay(run) = &self.shape {
             return Ok(format!("{} {}", run.key()?, self.resamples));
         }
-        let file = kube::config::text_of(self.policy()).context("--policy")?;
+        let file = kube::config::text_of(self.policy()).of_option("policy")?;
         Ok(format!("{self:?} {file:?}"))
     }
 
@@ -296,7 +298,10 @@ impl Setup {
             (Shape::Replay(run), Read::History(work)) => {
                 let options = run.options(custom)?;
                 if run.is_recorded() {
-                    ensure!(!self.resamples, "--resample cannot change the --recorded schedule");
+                    ensure!(
+                        !self.resamples,
+                        problem!(Conflict, "{--resample} cannot change the {--recorded} schedule")
+                    );
                     return work.check_recorded();
                 }
                 run.check_for(work, &[options])
@@ -304,13 +309,19 @@ impl Setup {
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = shape.options(custom)?;
                 real::check_cell(self.policy(), &trace.cell)?;
-                slots(trace, &options).context("--machines, --clone and --start")?;
+                slots(trace, &options).map_err(|cause| {
+                    problem!("{--machines}, {--clone} and {--start}: {cause}", cause)
+                })?;
                 if shape.start == StartName::Empty {
-                    something_runs(trace, " (--start recorded packs them)").context("--trace")?;
+                    something_runs(trace, problem!(" ({--start=recorded} packs them)"))
+                        .of_option("trace")?;
                 }
                 ensure!(
                     !self.resamples || shape.start == StartName::Empty,
-                    "--resample needs --start empty: a copy of a job has no recorded machines"
+                    problem!(
+                        MissingOption,
+                        "{--resample} needs {--start=empty}: a copy of a job has no recorded machines"
+                    )
                 );
                 self.check_resample(&trace.cell)
             }
@@ -318,18 +329,26 @@ impl Setup {
                 let options = shape.options(custom)?;
                 changes.check(&options)?;
                 changes.rules.check_for(trace, &options)?;
-                something_runs(trace, "").context("--trace")?;
-                Compaction::check(&workload::from_scratch(trace), &options)
-                    .context("--pending-allowance and --trace")?;
+                something_runs(trace, Problem::default()).of_option("trace")?;
+                Compaction::check(&workload::from_scratch(trace), &options).map_err(|error| {
+                    problem!(
+                        UnfitTrace,
+                        "{--pending-allowance} and {--trace}: {cause}",
+                        cause = problem_of(&error.into())
+                    )
+                })?;
                 self.check_resample(&trace.cell)
             }
             (Shape::Inflate(shape), Read::Moment(trace)) => {
                 ensure!(
                     !self.resamples,
-                    "--resample: an inflation draws its tasks by the seed already"
+                    problem!(
+                        Conflict,
+                        "{--resample}: an inflation draws its tasks by the seed already"
+                    )
                 );
                 shape.policy_or(custom)?;
-                crate::arrivals(trace, 0, 0).map(drop).context("--trace")
+                Ok(crate::arrivals(trace, 0, 0).map(drop).of_option("trace")?)
             }
             _ => panic!("the trace was read for another command"),
         }
@@ -349,7 +368,10 @@ impl Setup {
             || cell.kube.is_none() && cell.jobs.iter().all(|job| job.kind == JobKind::Job);
         ensure!(
             !self.resamples || is_plain(),
-            "--resample draws jobs one by one, but alloc sets and Kubernetes' pods refer to each other"
+            problem!(
+                UnfitTrace,
+                "{--resample} draws jobs one by one, but alloc sets and Kubernetes' pods refer to each other"
+            )
         );
         Ok(())
     }

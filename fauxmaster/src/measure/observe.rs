@@ -5,6 +5,7 @@ use cell::TaskId;
 use replay::Watch;
 use replay::both::Both;
 use scheduler::{Plan, Policy, Snapshot, pass};
+use warnings::problem;
 
 use super::{
     Input, Measured, Read, Setup, Shape, measure_replay, options_for_demand, resample, values,
@@ -97,7 +98,10 @@ impl Setup {
             (Shape::Compact(shape, changes), Read::Moment(trace)) => {
                 ensure!(
                     changes.transform == Transform::None,
-                    "a compaction with --transform has no single packing to show"
+                    problem!(
+                        Conflict,
+                        "a compaction with {--transform} has no single packing to show"
+                    )
                 );
                 let options = CompactOptions { seed, ..shape.options(custom)? };
                 let drawn = self.resamples.then(|| resample(trace, seed));

@@ -108,7 +108,7 @@ fn prepare(
     run.exclude_for(&options, saves.then_some(Feature::Checkpoint))?;
     run.exclude_for(&options, args.outputs.events.is_some().then_some(Feature::Events))?;
     let mut work = match checkpoint {
-        _ if args.outputs.writes_trace() => run.read_whole("--events or --export")?,
+        _ if args.outputs.writes_trace() => run.read_whole("{--events} or {--export}")?,
         Some(checkpoint) if checkpoint.numbers_all_tasks()? => run.read_whole("this checkpoint")?,
         Some(_) => run.read_streamed(Sizes::USUAL)?,
         None => run.read_for_one_replay()?,

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use replay::{Autoscaling, Away, Options};
 use scheduler::{Examine, UsageRatio};
+use warnings::problem;
 
 use super::choices::{AfterEvictionName, CommitName};
 use super::config::DEFAULT;
@@ -12,15 +13,8 @@ use super::values::{BandRatioArg, TimeArg};
 use super::{Feature, Run, RunConfig, exclude};
 use crate::args::AccountingName;
 use crate::kube::real;
+use crate::problems::OfOption;
 use crate::work::Work;
-
-/// Error: a replay would end within its warm-up.
-#[derive(Debug, thiserror::Error)]
-#[error("--warm-up {warm_up} leaves out all of the {replayed} that are replayed: shorten it")]
-pub struct WarmUpTooLong {
-    warm_up: TimeArg,
-    replayed: TimeArg,
-}
 
 /// The options that the recorded schedule can honour.
 const WITH_RECORDED: [&str; 15] = [
@@ -64,7 +58,10 @@ impl Run {
             self.preemption_cost == DEFAULT.preemption_cost
                 || self.checkpoint_interval.is_some()
                 || self.after_eviction() == AfterEvictionName::Continue,
-            "--preemption-cost needs --after-eviction continue, or --checkpoint-interval"
+            problem!(
+                MissingOption,
+                "{--preemption-cost} needs {--after-eviction=continue}, or {--checkpoint-interval}"
+            )
         );
         policies.iter().try_for_each(|name| exclude(&self.features(name)))?;
         self.check_accounting()?;
@@ -76,27 +73,30 @@ impl Run {
         ensure!(
             self.budget == DEFAULT.budget
                 || policies.iter().any(|it| it.ends_with(Options::OPTIMISED)),
-            "--budget needs a policy whose name ends in {}",
-            Options::OPTIMISED
+            problem!(
+                MissingOption,
+                "{--budget} needs a policy whose name ends in {optimised}",
+                optimised = Options::OPTIMISED
+            )
         );
         ensure!(
             self.offered_load.iter().all(|load| load.0.0 > 0),
-            "--offered-load has to be above 0"
+            problem!(BadValue, "{--offered-load} has to be above 0")
         );
         ensure!(
             self.migration_budget.is_none() || self.migrate.is_some(),
-            "--migration-budget needs --migrate"
+            problem!(MissingOption, "{--migration-budget} needs {--migrate}")
         );
         ensure!(
             self.migrate.is_none_or(|cost| cost.pause.0 <= Duration::from_hours(24)),
-            "--migrate: a move costs at most 24h"
+            problem!(BadValue, "{--migrate}: a move costs at most 24h")
         );
         for (option, time) in
             [("grace-period", self.grace_period), ("start-delay", self.start_delay)]
         {
             ensure!(
                 time.is_none_or(|it| it.0 <= Duration::from_hours(24)),
-                "--{option} is at most 24h"
+                problem!(BadValue, "{option:--} is at most 24h", option)
             );
         }
         if self.is_recorded() && policies.len() == 1 {
@@ -113,22 +113,27 @@ impl Run {
         let accounting = self.accounting_name();
         ensure!(
             self.reclaim.is_none() || accounting == AccountingName::Reclaimed,
-            "--reclaim takes the place of --accounting"
+            problem!(Conflict, "{--reclaim} takes the place of {--accounting}")
         );
         for (at, BandRatioArg { band, .. }) in self.band_ratio.iter().enumerate() {
             ensure!(
                 self.band_ratio[..at].iter().all(|it| it.band != *band),
-                "--band-ratio names {} twice",
-                band.name()
+                problem!(BadValue, "{--band-ratio} names {band} twice", band = band.name())
             );
         }
         ensure!(
             self.has_fixed_ratios() || self.ratio() == UsageRatio::GOOGLE_2011_SAMPLE,
-            "--usage-ratio has no effect with --accounting limits or --reclaim"
+            problem!(
+                Conflict,
+                "{--usage-ratio} has no effect with {--accounting=limits} or {--reclaim}"
+            )
         );
         ensure!(
             self.takes_band_ratios() || self.band_ratio.is_empty(),
-            "--band-ratio needs --accounting reclaimed, without --reclaim, --scale and --auto-limits"
+            problem!(
+                MissingOption,
+                "{--band-ratio} needs {--accounting=reclaimed}, without {--reclaim}, {--scale} and {--auto-limits}"
+            )
         );
         Ok(())
     }
@@ -140,7 +145,10 @@ impl Run {
                 ("conflicts", self.conflicts != DEFAULT.conflicts),
                 ("commit", self.commit.is_some()),
             ] {
-                ensure!(!is_given, "--{option} needs --schedulers");
+                ensure!(
+                    !is_given,
+                    problem!(MissingOption, "{option:--} needs {--schedulers}", option)
+                );
             }
         }
         Ok(())
@@ -157,20 +165,28 @@ impl Run {
             WITH_RECORDED.contains(&name) || is_log && ["drain", "per-processor"].contains(&name)
         };
         match differences.iter().find(|(name, _)| !is_honoured(name)) {
-            Some((name, _)) => bail!("--{name} cannot change the --recorded schedule"),
+            Some((name, _)) => {
+                bail!(problem!(Conflict, "{name:--} cannot change the {--recorded} schedule", name))
+            }
             None => Ok(()),
         }
     }
 
     /// Refuses times that leave no sample or no pass.
     pub(super) fn check_times(&self) -> anyhow::Result<()> {
-        ensure!(self.sample_every.0 >= Duration::from_secs(1), "--sample-every is below 1s");
+        ensure!(
+            self.sample_every.0 >= Duration::from_secs(1),
+            problem!(BadValue, "{--sample-every} is below 1s")
+        );
         let has_pass = |Away { for_us, every_us }: Away| {
             for_us.saturating_add(self.pass_every().micros()) <= every_us
         };
         ensure!(
             self.master_away.is_none_or(|it| has_pass(it.into())),
-            "--master-away leaves no time for a pass: there is one every --pass-every"
+            problem!(
+                BadValue,
+                "{--master-away} leaves no time for a pass: there is one every {--pass-every}"
+            )
         );
         Ok(())
     }
@@ -192,18 +208,30 @@ impl Run {
         ensure!(
             !(abilities.has_own_sampling
                 && matches!(options.policy.examine, Examine::Relaxed { .. })),
-            "--sample: {name} samples by percentageOfNodesToScore, which kube:FILE can set"
+            problem!(
+                Conflict,
+                "{--sample}: {name} samples by percentageOfNodesToScore, which kube:FILE can set",
+                name
+            )
         );
         ensure!(
             !self.spread || abilities.spreads,
-            "--spread, which a --preset includes: {name} gives no weight to spreading"
+            problem!(
+                Conflict,
+                "{--spread}, which a {--preset} includes: {name} gives no weight to spreading",
+                name
+            )
         );
         self.check_renting(options, work)?;
         self.check_speeds(options, work)?;
         real::check_cell(&name, &work.recording.cell)?;
         let hook = options.policy.hooks().and_then(|it| it.first_of(&["reserve", "peak"]));
         if let Some(place) = hook.filter(|_| options.reclaim.is_none()) {
-            bail!("{place} needs --reclaim, with which reservations follow usage");
+            bail!(problem!(
+                MissingOption,
+                "{place} needs {--reclaim}, with which reservations follow usage",
+                place
+            ));
         }
         Ok(())
     }
@@ -215,12 +243,15 @@ impl Run {
         let history = &work.recording;
         ensure!(
             !(history.gangs && self.commit == Some(CommitName::Incremental)),
-            "--commit incremental: the gangs of a job log start as a whole"
+            problem!(Conflict, "{--commit=incremental}: the gangs of a job log start as a whole")
         );
         let has_racks = || self.racks.is_some() || crate::operations::has_racks(&history.cell);
         ensure!(
             self.gang_rack.is_none() || history.gangs && has_racks(),
-            "--gang-rack needs a trace with gangs, whose machines name their racks"
+            problem!(
+                UnfitTrace,
+                "{--gang-rack} needs a trace with gangs, whose machines name their racks"
+            )
         );
         let weights = self.queueing()?.settings.weights;
         let accounts = if self.queue() == "slurm" { &*history.log.accounts } else { &[] };
@@ -229,10 +260,12 @@ impl Run {
                 && !accounts.contains(it)
                 && !self.weighted_by_trace().contains(it)
         }) {
-            bail!(
-                "--weights: the trace has no user {}{name:?}",
-                if accounts.is_empty() { "" } else { "or account " }
-            );
+            bail!(problem!(
+                BadValue,
+                "{--weights}: the trace has no user {or_account}{name:#?}",
+                or_account = if accounts.is_empty() { "" } else { "or account " },
+                name
+            ));
         }
         let fair_share_weight = history.log.slurm.as_ref().map_or(0, |it| it.fair_share_weight);
         ensure!(
@@ -240,26 +273,38 @@ impl Run {
                 || weights.keys().eq(&self.weighted_by_trace())
                 || weights.is_empty()
                 || fair_share_weight > 0,
-            "--weights has no effect under --queue slurm without a --slurm-conf that has PriorityWeightFairshare"
+            problem!(
+                Conflict,
+                "{--weights} has no effect under {--queue=slurm} without a {--slurm-conf} that has PriorityWeightFairshare"
+            )
         );
         let is_cut = !work.is_generated() && history.end_us >= self.until_us();
         ensure!(
             !(is_cut && self.drain && traces::traits(&history.source).is_google_2011),
-            "--drain needs the rows after --until, which say when tasks end"
+            problem!(
+                UnfitTrace,
+                "{--drain} needs the rows after {--until}, which say when tasks end"
+            )
         );
         ensure!(
             !is_cut || self.drain || !history.gangs || self.offered_load.is_empty(),
-            "--offered-load changes the clock of a job log: add --drain, and --until chooses its jobs"
+            problem!(
+                UnfitTrace,
+                "{--offered-load} changes the clock of a job log: add {--drain=true}, and {--until} chooses its jobs"
+            )
         );
         ensure!(
             self.offered_load.len() < 2,
-            "--offered-load takes one value here; a study (`experiments run`) can vary it"
+            problem!(
+                BadValue,
+                "{--offered-load} takes one value here; a study (`experiments run`) can vary it"
+            )
         );
         if !self.offered_load.is_empty() {
-            work.check_offered_load(self.initial_state()).context("--offered-load")?;
+            work.check_offered_load(self.initial_state()).of_option("offered-load")?;
         }
         if self.fewest_machines.is_some() {
-            work.check_resizable(self.initial_state()).context("--fewest-machines")?;
+            work.check_resizable(self.initial_state()).of_option("fewest-machines")?;
         }
         // An offered load changes the length of a job log.
         if self.drain || history.gangs && !self.offered_load.is_empty() {
@@ -277,22 +322,31 @@ impl Run {
         let warm_up = self.warm_up_time();
         ensure!(
             begin_us < end_us,
-            "{}: nothing happens between its beginning, at {}, and --until",
-            work.recording.source,
-            TimeArg(Duration::from_micros(begin_us))
+            problem!(
+                BadValue,
+                "{source}: nothing happens between its beginning, at {begin}, and {--until}",
+                source = work.recording.source,
+                begin = TimeArg(Duration::from_micros(begin_us))
+            )
         );
         ensure!(
             warm_up.micros() < end_us - begin_us,
-            WarmUpTooLong {
+            problem!(
+                WarmUpTooLong,
+                "{--warm-up=<warm_up>} leaves out all of the {replayed} that are replayed: shorten it",
                 warm_up,
-                replayed: TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
-            }
+                replayed = TimeArg(Duration::from_secs((end_us - begin_us) / 1_000_000))
+            )
         );
         self.check_samples((begin_us, end_us))?;
         let last_window_us = end_us - end_us % Autoscaling::EVERY_US;
         ensure!(
             self.autoscaling().is_none() || last_window_us > begin_us + warm_up.micros(),
-            "--scale and --auto-limits need five minutes after --warm-up {warm_up}"
+            problem!(
+                MissingOption,
+                "{--scale} and {--auto-limits} need five minutes after {--warm-up=<warm_up>}",
+                warm_up
+            )
         );
         Ok(())
     }
@@ -301,7 +355,10 @@ impl Run {
     fn check_samples(&self, (begin_us, end_us): (u64, u64)) -> anyhow::Result<()> {
         ensure!(
             end_us.saturating_sub(begin_us) / self.sample_every.micros().max(1) <= 10_000_000,
-            "--until and --sample-every ask for more than ten million samples"
+            problem!(
+                TooLarge,
+                "{--until} and {--sample-every} ask for more than ten million samples"
+            )
         );
         Ok(())
     }

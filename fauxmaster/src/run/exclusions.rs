@@ -6,6 +6,7 @@ use anyhow::bail;
 use replay::Options;
 use scheduler::hooks::{DECIDES_ALONE, NO_RECLAMATION};
 use scheduler::{Ordering, Policy};
+use warnings::{Code, Problem, problem};
 
 use self::Feature as F;
 use super::Run;
@@ -116,47 +117,48 @@ const EXCLUSIONS: &[(Feature, Feature, &str)] = &[
     (
         F::KubeRecording,
         F::MoreFailures,
-        "a deleted node is not a failure that ends; use --machine-mtbf",
+        "a deleted node is not a failure that ends; use {--machine-mtbf}",
     ),
     (F::KubeRecording, F::Events, "those tables cannot hold the rules of pods and nodes"),
 ];
 
 impl Feature {
+    /// Returns the name in Markdown, with options as in the sentence of a [`Problem`].
     const fn name(self) -> &'static str {
         match self {
-            Self::Autoscaling => "`--scale` or `--auto-limits`",
-            Self::Checkpoint => "`--checkpoint`",
-            Self::Discipline => "a `--queue` discipline",
-            Self::FewestMachines => "`--fewest-machines`",
+            Self::Autoscaling => "`{--scale}` or `{--auto-limits}`",
+            Self::Checkpoint => "`{--checkpoint}`",
+            Self::Discipline => "a `{--queue}` discipline",
+            Self::FewestMachines => "`{--fewest-machines}`",
             Self::Gangs => "a trace with gangs",
             Self::HookState => "`Hooks::with_state`",
             Self::Kubernetes => "a Kubernetes base",
-            Self::LargestFirst => "`--queue largest-first`",
-            Self::MasterRules => "`--rules master`",
-            Self::Migration => "`--migrate`",
-            Self::OfferedLoad => "`--offered-load`",
+            Self::LargestFirst => "`{--queue=largest-first}`",
+            Self::MasterRules => "`{--rules=master}`",
+            Self::Migration => "`{--migrate}`",
+            Self::OfferedLoad => "`{--offered-load}`",
             Self::Optimizer => "`+optimizer`",
             Self::OrderHook => "the hook `order`",
             Self::PlanHook => "the hook `plan`",
-            Self::Queue => "`--queue`",
+            Self::Queue => "`{--queue}`",
             Self::Real => "a real kube-scheduler",
-            Self::Reclamation => "`--reclaim` or `--accounting reclaimed`",
+            Self::Reclamation => "`{--reclaim}` or `{--accounting=reclaimed}`",
             Self::ReserveHook => "the hook `reserve` or `peak`",
             Self::ScheduleHook => "the hook `schedule`",
-            Self::Schedulers => "`--schedulers`",
-            Self::Renting => "`--autoscaler`",
-            Self::Dedicated => "`--autoscaler per-task` or `wait-then-rent`",
+            Self::Schedulers => "`{--schedulers}`",
+            Self::Renting => "`{--autoscaler}`",
+            Self::Dedicated => "`{--autoscaler=per-task}` or `wait-then-rent`",
             Self::ProvisionHook => "the hook `provision`",
-            Self::Speeds => "`--speeds`",
+            Self::Speeds => "`{--speeds}`",
             Self::KubeRecording => "a Kubernetes recording",
             Self::AddedRules => {
-                "`--cells`, `--preset`, `--spread`, `--spread-services` or `--taint-gpu-nodes`"
+                "`{--cells}`, `{--preset}`, `{--spread}`, `{--spread-services}` or `{--taint-gpu-nodes}`"
             }
-            Self::RightSize => "`--right-size`",
-            Self::MoreFailures => "`--machines-fail`",
-            Self::Events => "`--events`",
-            Self::ForeignPreemption => "`--preemption borg`, `random` or `never`",
-            Self::DrawnPriorities => "`--draw-priorities`",
+            Self::RightSize => "`{--right-size}`",
+            Self::MoreFailures => "`{--machines-fail}`",
+            Self::Events => "`{--events}`",
+            Self::ForeignPreemption => "`{--preemption=borg}`, `random` or `never`",
+            Self::DrawnPriorities => "`{--draw-priorities}`",
         }
     }
 }
@@ -167,11 +169,18 @@ impl Feature {
 /// If there are such.
 pub fn exclude(features: &[Feature]) -> anyhow::Result<()> {
     match EXCLUSIONS.iter().find(|it| features.contains(&it.0) && features.contains(&it.1)) {
-        Some((one, other, reason)) => bail!(
-            "{} does not go with {}: {reason}",
-            one.name().replace('`', ""),
-            other.name().replace('`', "")
-        ),
+        Some((one, other, reason)) => {
+            let plain = |feature: &Feature| {
+                Problem::new(Code::Other, feature.name().replace('`', ""), Vec::new())
+            };
+            bail!(problem!(
+                Conflict,
+                "{one} does not go with {other}: {reason}",
+                one = plain(one),
+                other = plain(other),
+                reason = Problem::of_options(reason)
+            ))
+        }
         None => Ok(()),
     }
 }
@@ -179,8 +188,10 @@ pub fn exclude(features: &[Feature]) -> anyhow::Result<()> {
 /// Returns the table in Markdown.
 #[must_use]
 pub fn exclusion_table() -> String {
-    let rows =
-        EXCLUSIONS.iter().map(|(a, b, why)| format!("| {} | {} | {why} |\n", a.name(), b.name()));
+    let rows = EXCLUSIONS.iter().map(|(a, b, why)| {
+        let [a, b, why] = [a.name(), b.name(), why].map(Problem::of_options);
+        format!("| {a} | {b} | {why} |\n")
+    });
     ["| this | does not go with | because |\n|---|---|---|\n".to_owned()]
         .into_iter()
         .chain(rows)

@@ -34,13 +34,12 @@ mod workload;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use anyhow::Context;
 use replay::Scenario;
 use scheduler::{Accounting, UsageRatio};
 use serde_json::Value;
 use traces::name::TraceName;
 
-pub use self::check::{WarmUpTooLong, check_recorded};
+pub use self::check::check_recorded;
 use self::choices::CommitName;
 pub use self::config::RunConfig;
 pub(crate) use self::exclusions::exclude_order;
@@ -50,6 +49,7 @@ pub use self::resolve::is_of_google;
 use self::values::TimeArg;
 use crate::args::AccountingName;
 use crate::kube;
+use crate::problems::OfOption;
 #[cfg(doc)]
 use crate::work::Work;
 
@@ -155,7 +155,7 @@ impl Run {
         // Only the trace tells whether this is the default, and where it is not, it is refused.
         let commit = self.commit.filter(|&it| it != CommitName::Incremental);
         let mut key = RunConfig { commit, ..self.config.clone() }.to_json();
-        let file = kube::config::text_of(self.policy_name()).context("--policy")?;
+        let file = kube::config::text_of(self.policy_name()).of_option("policy")?;
         key.insert("policy_file".to_owned(), file.into());
         key.extend(self.speeds_sha256()?.map(|it| ("speeds_sha256".to_owned(), it.into())));
         key.extend(self.series_sha256()?.map(|it| ("series_sha256".to_owned(), it.into())));

@@ -3,6 +3,7 @@
 use anyhow::ensure;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use scheduler::queue::DISCIPLINES;
+use warnings::problem;
 
 use super::config::DEFAULT;
 use super::{Run, RunConfig};
@@ -39,13 +40,13 @@ impl RunConfig {
             let mut without = self.clone();
             unset(&mut without);
             let names = if readers.is_empty() {
-                "a --queue that plans by run times".to_owned()
+                problem!("a {--queue} that plans by run times")
             } else {
-                format!("--queue {}", readers.join(" or "))
+                problem!("{--queue} {queues}", queues = readers.join(" or "))
             };
             ensure!(
                 without == *self || queues.iter().any(|it| reads(readers, it)),
-                "--{option} needs {names}"
+                problem!(MissingOption, "{option:--} needs {names}", option, names)
             );
         }
         Ok(())

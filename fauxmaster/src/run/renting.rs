@@ -12,11 +12,12 @@ use traces::input::input_path;
 use traces::series::SeriesOptions;
 use traces::series::carbon::read_carbon;
 use traces::series::spot::read_spot_supply;
-use warnings::Warning;
+use warnings::{Problem, Warning, problem};
 
 use super::Run;
 use super::exclusions::Feature;
 use super::values::TimeArg;
+use crate::problems::OfOption;
 use crate::reading::read_input;
 use crate::work::Work;
 
@@ -103,15 +104,22 @@ impl Run {
                 let us =
                     time.parse().ok().map(TimeArg::micros).filter(|&us| us <= 31 * 86_400_000_000);
                 let found = us.zip(["", "core", "gpu"].iter().position(|it| *it == unit));
-                let (us, at) = found.with_context(|| {
-                    format!("--rent-after {text}: write up to 31 days, as 1h, 45m/gpu or 1m/core")
+                let (us, at) = found.ok_or_else(|| {
+                    problem!(
+                        BadValue,
+                        "{--rent-after=<text>}: write up to 31 days, as 1h, 45m/gpu or 1m/core",
+                        text
+                    )
                 })?;
                 ClusterAutoscaler::Dedicated(std::array::from_fn(
                     |it| if it == at { us } else { 0 },
                 ))
             }
             (Some(AutoscalerName::WaitThenRent), None) | (_, Some(_)) => {
-                bail!("--autoscaler wait-then-rent and --rent-after need each other")
+                bail!(problem!(
+                    MissingOption,
+                    "{--autoscaler=wait-then-rent} and {--rent-after} need each other"
+                ))
             }
             (Some(AutoscalerName::PerTask), None) => ClusterAutoscaler::Dedicated([0; 3]),
             (Some(AutoscalerName::ClusterAutoscalerStyle), None) => ClusterAutoscaler::NodeGroups,
@@ -164,15 +172,23 @@ impl Run {
     pub(super) fn check_renting(&self, options: &Options, work: &Work) -> anyhow::Result<()> {
         let hook = work.provision_hook(options);
         self.exclude_for(options, hook.map(|_| Feature::ProvisionHook))?;
-        let renter = hook.or(self.autoscaler.map(|_| "--autoscaler"));
-        match renter {
-            Some(it) => ensure!(
+        let renter =
+            hook.map(Problem::from).or_else(|| self.autoscaler.map(|_| problem!("{--autoscaler}")));
+        match &renter {
+            Some(renter) => ensure!(
                 work.has_machines_for_rent(),
-                "{it} needs machines for rent: --catalogue, or max= in --cluster"
+                problem!(
+                    UnfitTrace,
+                    "{renter} needs machines for rent: {--catalogue}, or max= in {--cluster}",
+                    renter
+                )
             ),
             None => ensure!(
                 work.has_terms(|it| !it.is_spare) || !work.has_terms(|_| true),
-                "all machines are yet to be rented, which needs --autoscaler"
+                problem!(
+                    MissingOption,
+                    "all machines are yet to be rented, which needs {--autoscaler}"
+                )
             ),
         }
         ensure!(
@@ -180,16 +196,22 @@ impl Run {
                 || renter.is_some()
                     && (work.has_terms(|it| it.is_spot)
                         || traces::kube::has_spot_nodes(&work.recording)),
-            "--spot-rate and --spot-series need --autoscaler, and a type with spot=true"
+            problem!(
+                MissingOption,
+                "{--spot-rate} and {--spot-series} need {--autoscaler}, and a type with spot=true"
+            )
         );
         ensure!(
             self.carbon.is_none() && PowerModelName::is_default(&self.power_model)
                 || work.has_terms(|it| it.power.is_some()),
-            "--carbon and --power-model need machines with idle= and peak="
+            problem!(
+                UnfitTrace,
+                "{--carbon} and {--power-model} need machines with idle= and peak="
+            )
         );
         ensure!(
             self.series_start.is_none() || self.carbon.is_some() || self.spot_series.is_some(),
-            "--series-start needs --carbon or --spot-series"
+            problem!(MissingOption, "{--series-start} needs {--carbon} or {--spot-series}")
         );
         Ok(())
     }
@@ -222,18 +244,23 @@ impl Run {
         let reading = self.series_options();
         if let Some((path, column)) = self.carbon_source() {
             let (series, remarks) =
-                read_carbon(path, column, recording, &reading).context("--carbon")?;
+                read_carbon(path, column, recording, &reading).of_option("carbon")?;
             warnings.extend(remarks.note_in(recording));
             scenario.carbon = Some(series.into());
         }
         if let Some(path) = &self.spot_series {
             let (all, remarks) =
-                read_spot_supply(path, recording, &reading).context("--spot-series")?;
+                read_spot_supply(path, recording, &reading).of_option("spot-series")?;
             warnings.extend(remarks.note_in(recording));
             for (name, series) in &all {
                 ensure!(
                     series.0.iter().all(|it| it.1.fract() == 0.0),
-                    "--spot-series {path}: the column {name:?} has fractions of machines"
+                    problem!(
+                        BadValue,
+                        "{--spot-series=<path>}: the column {name:#?} has fractions of machines",
+                        path,
+                        name
+                    )
                 );
             }
             scenario.spot_supply = std::sync::Arc::new(all.into_iter().collect());

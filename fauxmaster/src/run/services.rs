@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use cell::JobId;
 use replay::Options;
 use replay::redeploy::redeploy;
 use replay::scenario::Outages;
 use traces::history::History;
-use warnings::Warning;
+use warnings::{Warning, problem};
 
 use super::values::TimeArg;
 use super::{Run, RunConfig};
 use crate::operations::{Operations, has_racks};
+use crate::problems::OfOption;
 use crate::work::Work;
 
 pub(super) const REPAIR_TIME: TimeArg = TimeArg(Duration::from_hours(1));
@@ -53,16 +54,22 @@ impl Run {
         for (option, time) in [("machine-mtbf", self.machine_mtbf), ("rack-mtbf", self.rack_mtbf)] {
             ensure!(
                 time.is_none_or(|time| time.0 >= Duration::from_mins(1)),
-                "--{option} is at least 1m"
+                problem!(BadValue, "{option:--} is at least 1m", option)
             );
         }
         if let Some(TimeArg(time)) = self.repair_time {
-            ensure!(self.outages().is_some(), "--repair-time needs --machine-mtbf or --rack-mtbf");
-            ensure!(time <= Duration::from_hours(24 * 365), "--repair-time is at most 365d");
+            ensure!(
+                self.outages().is_some(),
+                problem!(MissingOption, "{--repair-time} needs {--machine-mtbf} or {--rack-mtbf}")
+            );
+            ensure!(
+                time <= Duration::from_hours(24 * 365),
+                problem!(BadValue, "{--repair-time} is at most 365d")
+            );
         }
         ensure!(
             self.redeploy.is_none_or(|time| time.0 >= Duration::from_mins(10)),
-            "--redeploy is at least 10m"
+            problem!(BadValue, "{--redeploy} is at least 10m")
         );
         Ok(())
     }
@@ -72,7 +79,10 @@ impl Run {
         self.operations().check(&history.cell)?;
         ensure!(
             self.rack_mtbf.is_none() || self.racks.is_some() || has_racks(&history.cell),
-            "--rack-mtbf needs racks: add --racks N, or a column `rack` to the table of machines"
+            problem!(
+                UnfitTrace,
+                "{--rack-mtbf} needs racks: add {--racks} N, or a column `rack` to the table of machines"
+            )
         );
 
         let (begin_us, end_us) = work.window_until_us(self.until.map(TimeArg::micros));
@@ -80,7 +90,12 @@ impl Run {
             let per_machine = end_us.saturating_sub(begin_us) / mtbf.micros();
             ensure!(
                 per_machine.saturating_mul(history.cell.machines.len() as u64) <= FAILURES_MAX,
-                "--machine-mtbf or --rack-mtbf {mtbf} makes more than {FAILURES_MAX} failures"
+                problem!(
+                    TooLarge,
+                    "{--machine-mtbf} or {--rack-mtbf=<mtbf>} makes more than {failures_max} failures",
+                    mtbf,
+                    failures_max = FAILURES_MAX
+                )
             );
         }
 
@@ -92,7 +107,10 @@ impl Run {
                     && !history.totals().has_dependencies
                     && !is_elastic
                     && self.speeds.is_empty(),
-                "--redeploy needs a job table without dependencies, elastic jobs and --speeds"
+                problem!(
+                    UnfitTrace,
+                    "{--redeploy} needs a job table without dependencies, elastic jobs and {--speeds}"
+                )
             );
         }
         Ok(())
@@ -128,7 +146,7 @@ impl Run {
             }
             redeploy(history, mean.micros(), policies[0].seed)
                 .map_err(anyhow::Error::msg)
-                .context("--redeploy")?;
+                .of_option("redeploy")?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! What the options of a run mean to the engine.
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use cell::live::estimate::Estimator;
 use replay::{
     AfterEviction, Away, BackOff, Commit, Conflicts, Migration, NeverRan, Options, Queueing,
@@ -8,6 +8,7 @@ use replay::{
 };
 use scheduler::queue::{Rack, discipline_of};
 use scheduler::{Accounting, Policy, QueueOrder, Speed};
+use warnings::problem;
 
 use super::Run;
 use super::choices::{
@@ -18,6 +19,7 @@ use crate::QueueChoice;
 use crate::args::{QueueName, choose_policy};
 use crate::kube::real::RealScheduler;
 use crate::policy_files;
+use crate::problems::OfOption;
 
 fn micros(time: Option<TimeArg>) -> u64 {
     time.map_or(0, TimeArg::micros)
@@ -190,26 +192,31 @@ impl Run {
         let is_live_fifo = self.has_master_rules() && self.queue() == "fifo";
         settings.discipline =
             self.discipline().or(is_live_fifo.then_some("fifo")).map(str::to_owned);
-        discipline_of(settings).map_err(anyhow::Error::msg).context("--queue")?;
+        discipline_of(settings).map_err(anyhow::Error::msg).of_option("queue")?;
         for text in &self.weights {
             let parsed =
                 text.rsplit_once('=').and_then(|(user, weight)| Some((user, weight.parse().ok()?)));
-            let (user, weight) =
-                parsed.with_context(|| format!("--weights {text}: write USER=N, such as ann=2"))?;
+            let (user, weight) = parsed.ok_or_else(|| {
+                problem!(BadValue, "{--weights=<text>}: write USER=N, such as ann=2", text)
+            })?;
             ensure!(
                 settings.weights.insert(user.to_owned(), weight).is_none(),
-                "--weights names {user} twice"
+                problem!(BadValue, "{--weights} names {user} twice", user)
             );
         }
         settings.half_life_ms = micros(self.half_life) / 1000;
         settings.thresholds_ms = self.thresholds.iter().map(|it| it.micros() / 1000).collect();
         if let Err(error) = settings.check() {
-            bail!("--{}: {}", error.field.trim_end_matches("_ms").replace('_', "-"), error.problem);
+            let option = error.field.trim_end_matches("_ms").replace('_', "-");
+            bail!(problem!(BadValue, "{option:--}: {reason}", option, reason = error.problem));
         }
         queueing.takes_turns = self.order() == QueueName::RoundRobin;
         queueing.is_oracle = self.oracle;
         queueing.preemption_us = micros(self.preemption_cost);
-        ensure!(queueing.preemption_us <= 86_400_000_000, "--preemption-cost is at most 24h");
+        ensure!(
+            queueing.preemption_us <= 86_400_000_000,
+            problem!(BadValue, "{--preemption-cost} is at most 24h")
+        );
         queueing.rack = self.gang_rack.map(|name| match name {
             RackName::Required => Rack::Required,
             RackName::Preferred => Rack::Preferred,

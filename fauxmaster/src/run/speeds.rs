@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 use replay::Options;
 use replay::speeds::Speeds;
 use scheduler::queue::DISCIPLINES;
 use sha2::{Digest, Sha256};
 use traces::events::original_job;
 use traces::remarks::Remarks;
-use warnings::Warning;
+use warnings::{Warning, problem};
 
 use super::Run;
 use super::choices::AfterEvictionName;
 use crate::args::AccountingName;
+use crate::problems::OfOption;
 use crate::work::Work;
 
 impl Run {
@@ -27,7 +28,7 @@ impl Run {
         let (mut rows, mut notes) = (BTreeMap::new(), Vec::new());
         for path in &self.speeds {
             notes.push(
-                traces::speeds::read(path, &mut rows, &self.table_options()).context("--speeds")?,
+                traces::speeds::read(path, &mut rows, &self.table_options()).of_option("speeds")?,
             );
         }
         Ok((Speeds::new(rows)?, notes))
@@ -50,9 +51,9 @@ impl Run {
             if let Some(machine_type) = &self.speeds_relative_to {
                 table
                     .measure_work_on(machine_type, &mut work.recording)
-                    .context("--speeds-relative-to")?;
+                    .of_option("speeds-relative-to")?;
             }
-            work.set_speeds(table).context("--speeds")?;
+            work.set_speeds(table).of_option("speeds")?;
             work.recording.end_us = work.recording.end_us.min(self.until_us());
         }
         Ok(work)
@@ -62,7 +63,10 @@ impl Run {
         let Some(interval) = self.checkpoint_interval else { return Ok(()) };
         ensure!(
             interval.micros() > 0 && self.after_eviction() == AfterEvictionName::Restart,
-            "--checkpoint-interval is above 0s, and does not go with --after-eviction continue, which loses no work"
+            problem!(
+                BadValue,
+                "{--checkpoint-interval} is above 0s, and does not go with {--after-eviction=continue}, which loses no work"
+            )
         );
         Ok(())
     }
@@ -72,18 +76,25 @@ impl Run {
         let (history, has_table) = (&work.recording, work.scenario.speeds.is_some());
         ensure!(
             self.speeds_relative_to.is_none() || !self.speeds.is_empty(),
-            "--speeds-relative-to needs --speeds"
+            problem!(MissingOption, "{--speeds-relative-to} needs {--speeds}")
         );
         ensure!(
             !work.lacks_speeds(),
-            "{}: its work is in steps, which needs --speeds",
-            history.source
+            problem!(
+                MissingOption,
+                "{source}: its work is in steps, which needs {--speeds}",
+                source = history.source
+            )
         );
         if let Some(place) = options.policy.hooks().and_then(|it| it.first_of(&["resize"])) {
             let is_elastic = history.log.profiles.values().any(|it| it.task_counts.is_some());
             ensure!(
                 has_table && is_elastic,
-                "{place} needs --speeds, and elastic jobs: --columns min-tasks=…,max-tasks=…"
+                problem!(
+                    MissingOption,
+                    "{place} needs {--speeds}, and elastic jobs: {--columns=min-tasks=…,max-tasks=…}",
+                    place
+                )
             );
         }
         // `sjf` only ranks jobs, for which their work does as well.
@@ -95,11 +106,12 @@ impl Run {
         let lacks_limits =
             || !self.has_master_rules() && !history.lives.iter().all(|it| has_limit(it.key.job));
         if plans && (has_table || self.cpu_contention) && (self.oracle || lacks_limits()) {
-            bail!(
-                "--queue {} would plan by true run times, which with speeds nobody knows beforehand: give every job a time \
-                 limit, without --oracle",
-                self.queue()
-            );
+            bail!(problem!(
+                Conflict,
+                "{--queue=<queue>} would plan by true run times, which with speeds nobody knows beforehand: give every job a time \
+                 limit, without {--oracle}",
+                queue = self.queue()
+            ));
         }
         Ok(())
     }

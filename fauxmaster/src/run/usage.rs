@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use replay::fewest::HarmLimits;
 use replay::right_size::right_size;
 use replay::steady::Steady;
@@ -11,10 +11,11 @@ use traces::ReadOptions;
 use traces::history::HistoryOptions;
 use traces::stream::Sizes;
 use traces::usage::size_with_usage;
-use warnings::Warning;
+use warnings::{Warning, problem};
 
 use super::Run;
 use super::choices::UsageClock;
+use crate::problems::OfOption;
 use crate::work::Work;
 
 /// The value of `--usage` that stands for the trace's own table.
@@ -86,12 +87,12 @@ impl Run {
     /// Returns an option that cannot work without measured usage, if the run has one.
     pub(super) fn option_that_needs_usage(&self) -> Option<&'static str> {
         let options = [
-            self.right_size.and(Some("--right-size")),
-            self.max_cpu_unserved.filter(|_| !self.models_usage()).and(Some("--max-cpu-unserved")),
+            self.right_size.and(Some("right-size")),
+            self.max_cpu_unserved.filter(|_| !self.models_usage()).and(Some("max-cpu-unserved")),
             self.max_memory_shortage
                 .filter(|_| !self.models_usage())
-                .and(Some("--max-memory-shortage")),
-            (!self.usage.is_empty() && !self.has_usage_model()).then_some("--usage trace"),
+                .and(Some("max-memory-shortage")),
+            (!self.usage.is_empty() && !self.has_usage_model()).then_some("usage=trace"),
         ];
         options.into_iter().flatten().next()
     }
@@ -99,7 +100,7 @@ impl Run {
     /// Adds the table of `--usage` to a workload that was just read.
     pub(super) fn add_usage(&self, mut work: Work, sizes: Sizes) -> anyhow::Result<Work> {
         if !self.usage_files().is_empty() {
-            work.read_usage(self.usage_files(), &self.table_options(), sizes).context("--usage")?;
+            work.read_usage(self.usage_files(), &self.table_options(), sizes).of_option("usage")?;
         } else if work.recording.usage.is_none() && !self.history_options().reads_usage {
             self.add_unasked_usage(&mut work);
         }
@@ -160,28 +161,46 @@ impl Run {
         ensure!(
             self.usage.len() < 2
                 || self.usage.iter().all(|usage| usage != OWN_TABLE && usage != MODEL),
-            "--usage trace and --usage model do not go with another --usage"
+            problem!(
+                Conflict,
+                "{--usage=trace} and {--usage=model} do not go with another {--usage}"
+            )
         );
         ensure!(
             self.harm_limits() == HarmLimits::default()
                 || self.fewest_machines.is_some() && !self.drain && !self.cpu_contention,
-            "--max-cpu-unserved and --max-memory-shortage need --fewest-machines, without --drain and --cpu-contention"
+            problem!(
+                MissingOption,
+                "{--max-cpu-unserved} and {--max-memory-shortage} need {--fewest-machines}, without {--drain} and {--cpu-contention}"
+            )
         );
         ensure!(
             self.right_size.is_none() || self.speeds.is_empty(),
-            "--right-size changes the sizes of jobs, for which --speeds has its rows"
+            problem!(
+                Conflict,
+                "{--right-size} changes the sizes of jobs, for which {--speeds} has its rows"
+            )
         );
         ensure!(
             self.right_size.is_none() || self.autoscaling().is_none(),
-            "--right-size does not go with --auto-limits or --scale, which size jobs from their submitted limits"
+            problem!(
+                Conflict,
+                "{--right-size} does not go with {--auto-limits} or {--scale}, which size jobs from their submitted limits"
+            )
         );
         ensure!(
             !self.has_usage_model() || self.right_size.is_none() && self.autoscaling().is_none(),
-            "--usage model is a share of each request, which --right-size, --auto-limits and --scale change"
+            problem!(
+                Conflict,
+                "{--usage=model} is a share of each request, which {--right-size}, {--auto-limits} and {--scale} change"
+            )
         );
         ensure!(
             self.usage.is_empty() || !self.trace.starts_with(Steady::PREFIX),
-            "--usage: the jobs of a steady cell are drawn at random, so no table can name them"
+            problem!(
+                UnfitTrace,
+                "{--usage}: the jobs of a steady cell are drawn at random, so no table can name them"
+            )
         );
         Ok(())
     }
@@ -190,23 +209,33 @@ impl Run {
         if let Some(option) = self.option_that_needs_usage() {
             ensure!(
                 work.recording.usage.is_some(),
-                "{option} needs usage, and the trace has none: add --usage FILE"
+                problem!(
+                    UnfitTrace,
+                    "{option:--} needs usage, and the trace has none: add {--usage} FILE",
+                    option
+                )
             );
         }
         ensure!(
             !self.usage_follows_progress()
                 || work.recording.usage.as_ref().is_some_and(|usage| usage.has_curves()),
-            "--usage-clock progress needs a table of usage: add --usage FILE"
+            problem!(
+                UnfitTrace,
+                "{--usage-clock=progress} needs a table of usage: add {--usage} FILE"
+            )
         );
         ensure!(
             self.right_size.is_none() || !work.is_generated(),
-            "--right-size: the jobs of a synthetic trace have no past"
+            problem!(UnfitTrace, "{--right-size}: the jobs of a synthetic trace have no past")
         );
         ensure!(
             self.usage.is_empty() && self.right_size.is_none()
                 || self.offered_load.is_empty()
                 || !work.is_job_log(),
-            "--offered-load changes the clock of a job log, which the usage follows"
+            problem!(
+                UnfitTrace,
+                "{--offered-load} changes the clock of a job log, which the usage follows"
+            )
         );
         Ok(())
     }

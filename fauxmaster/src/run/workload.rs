@@ -6,6 +6,7 @@ use replay::priorities::draw_priorities;
 use replay::{Options, Watch, what_if};
 use traces::history::{HistoryOptions, What};
 use traces::input::TableOptions;
+use traces::memory::Cause;
 use traces::reading::MachineForm;
 use traces::remarks::take_doubts;
 use traces::stream::{Holding, Sizes};
@@ -20,6 +21,7 @@ use super::values::{FactorArg, TimeArg};
 use crate::args::AccountingName;
 use crate::kube::real;
 use crate::policy_files;
+use crate::problems::OfOption;
 use crate::progress::Display;
 use crate::work::Work;
 
@@ -85,11 +87,11 @@ impl Run {
     /// Returns an option that needs the whole trace in memory, if the run has one.
     fn option_that_needs_all_jobs(&self) -> Option<&'static str> {
         let options = [
-            self.fewest_machines.and(Some("--fewest-machines")),
-            self.has_speeds().then_some("--speeds"),
-            self.autoscaling().and(Some("--scale or --auto-limits")),
-            self.right_size.and(Some("--right-size")),
-            self.redeploy.and(Some("--redeploy")),
+            self.fewest_machines.and(Some("{--fewest-machines}")),
+            self.has_speeds().then_some("{--speeds}"),
+            self.autoscaling().and(Some("{--scale} or {--auto-limits}")),
+            self.right_size.and(Some("{--right-size}")),
+            self.redeploy.and(Some("{--redeploy}")),
         ];
         options.into_iter().flatten().next()
     }
@@ -101,15 +103,13 @@ impl Run {
             real::is_named(policy.name()) || policy.abilities().reads_workload
         };
         work.expect_policies(policies);
-        let of_policy = policies
-            .iter()
-            .find(needs_all)
-            .map(|options| format!("the policy {}", options.policy.name()));
+        let of_policy =
+            policies.iter().find(needs_all).map(|options| Cause::Policy(options.policy.name()));
         let splits_jobs = self.schedulers.is_some() && !work.recording.log.terms.is_empty();
         let of_option = self
             .option_that_needs_all_jobs()
-            .or(splits_jobs.then_some("--schedulers on an export"));
-        if let Some(cause) = of_option.or(of_policy.as_deref()) {
+            .or(splits_jobs.then_some("{--schedulers} on an export"));
+        if let Some(cause) = of_option.map(Cause::Options).or(of_policy) {
             work.hold_whole(cause)?;
         }
         Ok(work.check_memory(1)?)
@@ -254,7 +254,7 @@ impl Run {
             })?;
         }
         if let Some(FactorArg(load)) = self.offered_load.first() {
-            work.set_offered_load(load.value(), first).context("--offered-load")?;
+            work.set_offered_load(load.value(), first).of_option("offered-load")?;
         }
         if self.fewest_machines.is_none() {
             work.note_offered_load(policies)?;

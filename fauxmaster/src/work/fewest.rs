@@ -1,13 +1,12 @@
 //! Gives a workload the [fewest machines](replay::fewest) that it needs.
 
-use anyhow::Context;
 use cell::Cell;
 use replay::fewest::{HarmLimits, clearly_fewer};
 use replay::fewest::{Probe, probe, search_thoroughly};
 use replay::offered_load::resize_cell;
 use replay::synthetic::Synthetic;
 use replay::{Options, Report};
-use warnings::Warning;
+use warnings::{Warning, problem};
 
 use super::Work;
 use super::load::MACHINES_MAX;
@@ -32,7 +31,7 @@ impl Work {
             self.recording = synthetic.whole();
         }
         let probe = probe(&self.recording, options, share.value(), MACHINES_MAX as usize)?
-            .with_context(|| format!("--fewest-machines: no number of these machines has the resources that the tasks ask for{}", missing_resource(&self.recording.cell).unwrap_or_default()))?;
+            .ok_or_else(|| problem!(UnfitTrace, "{--fewest-machines}: no number of these machines has the resources that the tasks ask for{lacking}", lacking = missing_resource(&self.recording.cell).unwrap_or_default()))?;
         let probe = probe.within(self.harm_limits, &self.recording, options);
         Ok(if self.scenario.usage_follows_progress { probe.with_unbounded_demand() } else { probe })
     }

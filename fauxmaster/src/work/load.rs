@@ -6,6 +6,7 @@ use replay::offered_load::{self, OfferedLoad};
 use replay::{Failure, Options, Start, Watch};
 use traces::TraceError;
 use traces::progress::{Step, Total};
+use warnings::problem;
 
 use super::Work;
 
@@ -131,7 +132,7 @@ impl Work {
     pub(crate) fn check_resizable(&self, start: Start) -> anyhow::Result<()> {
         ensure!(
             start == Start::Empty || !self.recording.totals().has_initial_tasks,
-            "it removes or clones machines, so it needs --start empty"
+            problem!(MissingOption, "it removes or clones machines, so it needs {--start=empty}")
         );
         Ok(())
     }

@@ -10,10 +10,11 @@ use traces::TraceError;
 use traces::history::History;
 use traces::history::{LargeRequest, Piece};
 use traces::input::TableOptions;
-use traces::memory::{Held, Need, REPLAY_BYTES_A_TASK};
+use traces::memory::{Cause, Held, Need, REPLAY_BYTES_A_TASK};
 use traces::progress::{Step, Total};
 use traces::stream::{Recording, Sizes, Stream, Stretcher};
 use traces::usage::table::read_usage;
+use warnings::Problem;
 
 use super::{PAUSE_EVERY_US, Work};
 
@@ -56,7 +57,7 @@ impl Work {
     }
 
     /// Reads all jobs into memory, which this option or policy needs.
-    pub(crate) fn hold_whole(&mut self, cause: &str) -> Result<(), TraceError> {
+    pub(crate) fn hold_whole(&mut self, cause: Cause<'_>) -> Result<(), TraceError> {
         if let Some(stream) = self.stream.take() {
             self.recording = stream.whole(&self.recording, Some(cause))?;
         }
@@ -151,7 +152,7 @@ pub(super) struct Streamed<'a> {
     pauses: bool,
     /// The end of what the stretcher has; `None` before its first stretch.
     until_us: Option<u64>,
-    failure: Option<String>,
+    failure: Option<Problem>,
     /// Counts the simulated time.
     step: Step,
 }
@@ -208,7 +209,7 @@ impl Stretches for Streamed<'_> {
                     paused.renumber(|task| numbers.get(task as usize).copied().flatten())
                 }
                 (Ok(_), None) => {}
-                (Err(error), _) => self.failure = Some(error.to_string()),
+                (Err(error), _) => self.failure = Some(error.into()),
             }
         }
 
@@ -219,6 +220,6 @@ impl Stretches for Streamed<'_> {
         }
         let stretch = Stretch { history: self.stretcher.history(), until_us };
         let has_all_arrivals = self.stretcher.next_us().is_none();
-        Some(KnownStretch { stretch, has_all_arrivals, failure: self.failure.as_deref() })
+        Some(KnownStretch { stretch, has_all_arrivals, failure: self.failure.as_ref() })
     }
 }

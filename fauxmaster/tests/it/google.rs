@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use fauxmaster::{CompactOptions, CompactRules, PackError, PackOptions, Start, compact, pack};
+use fauxmaster::{CompactOptions, CompactRules, PackOptions, Start, compact, pack};
 use scheduler::{Accounting, Policy, Speed, UsageRatio, policies};
 use traces::{ReadOptions, Trace, load};
 
@@ -117,10 +117,14 @@ fn fewer_machines_and_more_copies() {
         pack(&TRACE, &options).map(|packing| packing.report)
     };
     assert_eq!(pack_on(Some(500), 1).unwrap().machine_count, 500);
-    assert_eq!(pack_on(Some(0), 1).unwrap_err(), PackError::NoMachines);
-    assert_eq!(pack_on(None, 0).unwrap_err(), PackError::NoMachines);
-    let too_few = PackError::TooFewMachines { wanted: 25_000, have: 12_477, enough: 3 };
-    assert_eq!(pack_on(Some(25_000), 1).unwrap_err(), too_few);
+    for (machines, clones) in [(Some(0), 1), (None, 0)] {
+        assert_eq!(
+            pack_on(machines, clones).unwrap_err().to_string(),
+            "at least one machine is needed"
+        );
+    }
+    let too_few = pack_on(Some(25_000), 1).unwrap_err().fields();
+    assert_eq!([&too_few["wanted"], &too_few["have"], &too_few["enough"]], [25_000, 12_477, 3]);
     // By limits the cell has too few machines (the bound is above 13,000); twice as many are
     // enough.
     let twice = pack_on(None, 2).unwrap();
@@ -132,9 +136,9 @@ fn the_recorded_state_is_of_all_machines() {
     let mut options = PackOptions::new(Policy::by_name("borg-hybrid").unwrap(), 7);
     options.start = Start::Recorded;
     options.machines = Some(5);
-    assert_eq!(pack(&TRACE, &options).unwrap_err(), PackError::RecordedNeedsAll);
+    assert_eq!(pack(&TRACE, &options).unwrap_err().options(), ["machines", "clone"]);
     (options.machines, options.clones) = (None, 2);
-    assert_eq!(pack(&TRACE, &options).unwrap_err(), PackError::RecordedNeedsAll);
+    assert_eq!(pack(&TRACE, &options).unwrap_err().options(), ["machines", "clone"]);
 }
 
 /// The target of the first issue, which is for the median of 11 trials.

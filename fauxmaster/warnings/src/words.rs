@@ -1,4 +1,4 @@
-//! Fills in the sentence of a warning or a note.
+//! Fills in the sentence of a warning, a note or an error.
 //!
 //! | In a sentence | Becomes |
 //! |---|---|
@@ -6,7 +6,7 @@
 //! | `{name:task}` | a count with a noun: `1 task`, `1,200 tasks` |
 //! | `{name:,}` | a number with commas between its thousands |
 //! | `{name:.2}`, `{name:%}` | a number with two decimals; a share in per cent |
-//! | `{name:?}` | a text in quotes, cut if it is long |
+//! | `{name:?}`, `{name:#?}` | a text in quotes, cut if it is long; the whole text in quotes |
 //! | `{--warm-up}`, `{--start=empty}`, `{--drain=true}` | an option, an option with a value, and a flag |
 //! | `{--warm-up=<hours>h}` | an option whose value contains the field `hours` |
 //! | `{name:--}` | the option that a field names |
@@ -41,7 +41,9 @@ impl Spelling {
     pub fn option(self, option: &str) -> String {
         let (name, value) =
             option.split_once('=').map_or((option, None), |(name, value)| (name, Some(value)));
-        let keyword = name.replace('-', "_");
+        // Python reserves these two words.
+        let keyword =
+            name.replace('-', "_") + if matches!(name, "from" | "for") { "_" } else { "" };
         match (self, value) {
             (Self::CommandLine, None | Some("true")) => format!("--{name}"),
             (Self::CommandLine, Some(value)) => format!("--{name} {value}"),
@@ -137,9 +139,16 @@ pub fn quoted(text: &str) -> String {
     }
 }
 
+/// Replaces control characters, which file names and parsers' messages may contain, by spaces.
+#[must_use]
+pub fn one_line(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
 fn names(values: &[&Value], form: &str, spelling: Spelling) -> String {
     let name = |value: &&Value| match (value, form) {
         (Value::String(text), "?") => quoted(text),
+        (Value::String(text), "#?") => format!("{text:?}"),
         (Value::String(option), "--") => spelling.option(option),
         (Value::String(text), _) => text.clone(),
         (Value::Array(items), _) => {

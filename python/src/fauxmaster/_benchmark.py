@@ -12,7 +12,8 @@ import pyarrow as pa
 
 from . import _native
 from ._host import Host
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
 from ._study import Study, _of, _plain
@@ -141,7 +142,8 @@ def benchmark(
         threads=threads,
         **options,
     )
-    with named_in_python(*sbatch, arguments=given), Bar("runs") as bar:
+    announce_native_read()
+    with Bar("runs") as bar:
         return Scorecard(
             names[0], _of(out, _native.study_benchmark([*given, "--", *sbatch], host, bar.show), host)
         )

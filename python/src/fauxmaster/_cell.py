@@ -9,7 +9,7 @@ from typing import Any
 import pyarrow as pa
 
 from . import _native
-from ._options import named_in_python
+from ._reads import announce_native_read
 from ._traces import Cluster, Columns, named
 
 
@@ -82,8 +82,8 @@ def load(
 
     `at` selects the moment at which to take a snapshot of a trace: `"6h"`, `"begin+6h"` or `"peak"`.
     """
-    with named_in_python(source, columns):
-        cell = Cell(_native.load(named(source, cluster=cluster, columns=columns, at=at), lenient))
+    announce_native_read()
+    cell = Cell(_native.load(named(source, cluster=cluster, columns=columns, at=at), lenient))
     if notes := cell._native.notes:
         warnings.warn("\n".join(notes), stacklevel=2)
     return cell

@@ -9,7 +9,8 @@ from typing import Any
 from . import _native
 from ._cell import Cell, as_cell
 from ._display import Text
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 
@@ -73,6 +74,7 @@ def compact(
         queue=queue,
     )
     wanted = resolve(policy)
-    with named_in_python(cell, arguments=options), Bar("trials") as bar:
+    announce_native_read()
+    with Bar("trials") as bar:
         compacted = _native.compact(as_cell(cell)._native, wanted, options, bar.show)
     return Compaction(report=json.loads(compacted["report"]), _text=compacted["summary"])

@@ -12,7 +12,8 @@ from typing import Any
 from . import _native
 from ._display import Text
 from ._host import Host
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
 from ._study import _plain
@@ -59,6 +60,7 @@ def fidelity(
     given |= {name: ",".join(map(str, it)) or None for name, it in given.items() if isinstance(it, list)}
     arguments = written(trace=named(trace, cluster=cluster, columns=columns), out=os.fspath(out), **given)
     host = Host.of(list(functions.values()))
-    with named_in_python(arguments=arguments), Bar("runs") as bar:
+    announce_native_read()
+    with Bar("runs") as bar:
         results, text = _native.fidelity(arguments, host, bar.show)
     return Fidelity(Path(out), json.loads(results), text)

@@ -13,8 +13,6 @@ _Ints: TypeAlias = npt.NDArray[np.int64]
 _Names: TypeAlias = npt.NDArray[np.str_]
 _Show: TypeAlias = Callable[[int, int], None] | None
 
-class OptionError(ValueError): ...
-
 @final
 class Machines:
     """The candidate machines, as read-only columns with one value per machine."""

@@ -11,7 +11,8 @@ import pyarrow as pa
 from . import _native
 from ._cell import Cell, as_cell
 from ._display import Text
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
@@ -71,7 +72,8 @@ def pack(
         accounting=accounting, usage_ratio=usage_ratio, seed=seed, machines=machines, start=start
     )
     wanted = resolve(policy)
-    with named_in_python(cell, arguments=options), Bar("tasks") as bar:
+    announce_native_read()
+    with Bar("tasks") as bar:
         packed = _native.pack(as_cell(cell)._native, wanted, options, bar.show)
     placements = {
         "job": pa.array(packed["job"], pa.string()),

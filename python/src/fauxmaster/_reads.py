@@ -151,3 +151,8 @@ def _watcher_of(frame: FrameType | None) -> Watcher | None:
             return None
         frame = frame.f_back
     return None
+
+
+def announce_native_read() -> None:
+    """Tell the audit hook that native code will read files, which Python does not report."""
+    sys.audit("fauxmaster.read")

@@ -13,7 +13,8 @@ import pyarrow as pa
 
 from . import _native, _speeds, _tables
 from ._display import Text
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
 from ._refused import Refused
@@ -168,7 +169,8 @@ def replay(
     wanted = resolve(policy)
     if wanted.function is None:
         arguments = [*arguments, *written(policy=policy)]
-    with named_in_python(arguments=arguments), Bar("minutes") as bar:
+    announce_native_read()
+    with Bar("minutes") as bar:
         replayed = _native.replay(wanted, arguments, bar.show)
     if replayed["notes"]:
         print(*replayed["notes"], sep="\n", file=sys.stderr)

@@ -7,7 +7,8 @@ import os
 import threading
 
 from . import _native
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import PolicyLike, resolve
 
 
@@ -53,8 +54,8 @@ def serve_kubernetes(
     resolved = None if policy is None else resolve(policy)
     time = patience if isinstance(patience, str) else f"{patience:.3f}s"
     arguments = written(policy=resolved and resolved.name, shadow=shadow, patience=time, **options)
-    with named_in_python(arguments=arguments):
-        return _native.serve_kubernetes(resolved, arguments, (stop or threading.Event()).is_set)
+    announce_native_read()
+    return _native.serve_kubernetes(resolved, arguments, (stop or threading.Event()).is_set)
 
 
 def interrupt(thread: int) -> None:

@@ -11,7 +11,8 @@ import pyarrow as pa
 
 from . import _native
 from ._hooks import place_of
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._traces import Cluster, Columns, named, saved
 
 _PARAMETERS = ("kind", "machine_type", "size", "spread")
@@ -35,8 +36,8 @@ def speeds(
         if trace is None:
             raise TypeError("a function of speeds needs the trace whose places it is asked about")
         arguments = written(trace=named(trace, cluster=cluster, columns=columns), **options)
-        with named_in_python(arguments=arguments):
-            places = _native.record(arguments, None).places()
+        announce_native_read()
+        places = _native.record(arguments, None).places()
         model = pa.Table.from_pylist([_row(model, it) for it in places])
     return saved(model, "a file, a table or a function of speeds")
 

@@ -21,7 +21,8 @@ from ._folders import by_name
 from ._hooks import is_class_policy
 from ._host import Host
 from ._metric_functions import MetricFunction, name_of_metric
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
 from ._traces import is_frame, jobs, named_as_in_a_study, saved
@@ -183,19 +184,15 @@ def study(
         detach=detach,
         print_commands=print_commands,
     )
-    content = Path(path).read_text("utf-8", "replace") if path and _is_readable(path) else text
-    with named_in_python(path, content, *sbatch, arguments=options), Bar("runs") as bar, host.cleanup:
+    announce_native_read()
+    with Bar("runs") as bar, host.cleanup:
         return _of(out, _native.study_run(path, text, [*options, "--", *sbatch], host, bar.show), host)
-
-
-def _is_readable(path: str) -> bool:
-    """Return whether a file can be read, and read again afterwards, which a pipe cannot."""
-    return os.path.isfile(path) and os.access(path, os.R_OK)
 
 
 def gather(folder: str | os.PathLike[str], *, wait: bool = True) -> Study:
     """Write the results of a study that ran on Slurm or another engine, as `experiments gather` does."""
-    with named_in_python(folder), Bar("runs") as bar:
+    announce_native_read()
+    with Bar("runs") as bar:
         return _of(folder, _native.study_gather(os.fspath(folder), wait, Host(), bar.show))
 
 

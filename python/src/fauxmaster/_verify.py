@@ -11,7 +11,7 @@ from pathlib import Path
 from . import _native
 from ._display import Text
 from ._folders import by_name, restored
-from ._options import named_in_python
+from ._reads import announce_native_read
 from ._policy import PolicyLike
 from ._progress import Bar
 
@@ -57,14 +57,14 @@ def verify(
     that its code reads, the process works in a temporary directory until this function returns.
     """
     absolute = Path(folder).absolute()
-    with named_in_python(absolute):
-        if (absolute / "plan.json").is_file():
-            with restored(folder, by_name(policies), "verify") as host, Bar("runs") as bar:
-                answer = _native.study_verify(str(absolute), sample, threads, host, bar.show)
-        elif sample is None:
-            answer = _native.check_stored_report(str(absolute))
-        else:
-            raise ValueError("sample needs the folder of a study")
+    announce_native_read()
+    if (absolute / "plan.json").is_file():
+        with restored(folder, by_name(policies), "verify") as host, Bar("runs") as bar:
+            answer = _native.study_verify(str(absolute), sample, threads, host, bar.show)
+    elif sample is None:
+        answer = _native.check_stored_report(str(absolute))
+    else:
+        raise ValueError("sample needs the folder of a study")
 
     checks = json.loads(answer)
     return Verification(

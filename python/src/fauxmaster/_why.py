@@ -17,7 +17,8 @@ from . import _native
 from ._display import Text
 from ._folders import by_name, description_of, restored
 from ._hooks import is_class_policy
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._policy import PolicyLike
 
 Case = str | Sequence[str] | Mapping[str, Any] | None
@@ -98,10 +99,8 @@ def explain(
             )
 
     absolute = str(folder.absolute())
-    with (
-        restored(folder, given, None if is_own_folder else "why") as host,
-        named_in_python(absolute, arguments=arguments),
-    ):
+    announce_native_read()
+    with restored(folder, given, None if is_own_folder else "why") as host:
         results = json.loads(_native.study_why(absolute, arguments, host))
     return Explanation(folder / results["page"], results)
 

@@ -30,7 +30,8 @@ import numpy as np
 import fauxmaster as fm
 
 from . import _native
-from ._options import named_in_python, written
+from ._options import written
+from ._reads import announce_native_read
 from ._traces import named
 from ._warnings import warn
 
@@ -111,9 +112,9 @@ class _Env(gymnasium.Env):
         """Begin an episode. Without a seed, each episode is different."""
         super().reset(seed=seed)
         self.close()
-        with named_in_python():
-            self._run = self._episode(int(self.np_random.integers(1 << 31)))
-            first = self._run.next()
+        announce_native_read()
+        self._run = self._episode(int(self.np_random.integers(1 << 31)))
+        first = self._run.next()
         if first.observation is None:
             raise ValueError("no task ever fits on any machine: there is nothing to decide")
         self._seen = first.observation
@@ -252,8 +253,8 @@ class ReplayEnvV2(_Env):
         else:
             options["trace"] = named(trace, columns=options.pop("columns", None))
         arguments = written(**options)
-        with named_in_python(arguments=arguments):
-            self._replays = _native.Replays(arguments)
+        announce_native_read()
+        self._replays = _native.Replays(arguments)
         if self._replays.has_dependencies and reward is less_waiting:
             warn(
                 "a job that is held for another job does not count as waiting, so an agent can earn more by "

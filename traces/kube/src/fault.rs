@@ -121,7 +121,7 @@ where
 
 /// Returns the error about a line of a file.
 pub(super) fn row(file: &str, line: u64, problem: &str) -> TraceError {
-    TraceError::Row { file: file.to_owned(), line, problem: one_line(problem) }
+    TraceError::Row { file: file.to_owned(), line, problem: one_line(problem).into() }
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ impl Manifests {
             return Ok(cell);
         }
         let problem = "its pod is wrong and was skipped".to_owned();
-        Err(TraceError::BadSource { given: probe.source, problem })
+        Err(TraceError::BadSource { given: probe.source, problem: problem.into() })
     }
 
     /// Takes the objects for a probe. Errors call their file `source`.
@@ -102,7 +102,7 @@ impl Manifests {
             "it has {} pods and pod templates, but exactly one is needed",
             dump.makers.len()
         );
-        Err(TraceError::BadSource { given: source.to_owned(), problem })
+        Err(TraceError::BadSource { given: source.to_owned(), problem: problem.into() })
     }
 }
 

@@ -132,7 +132,8 @@ impl Pile {
                 line: place.line,
                 problem: format!(
                     "without this object, which is not read, nothing is left to pack: kind {detail}"
-                ),
+                )
+                .into(),
             })
         };
         self.left_out.clone().or_else(misspelled)

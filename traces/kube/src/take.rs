@@ -173,7 +173,7 @@ impl Taker<'_> {
                     line: spot.line_of(&fault),
                     entry: kind_name,
                     field: fault.field(),
-                    problem: fault.problem,
+                    problem: fault.problem.into(),
                 });
             }
         };

@@ -3,7 +3,8 @@
 
 use std::fmt;
 
-pub use warnings::quoted;
+use warnings::{Problem, problem};
+pub use warnings::{one_line, quoted};
 
 /// An error from reading a trace.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -20,14 +21,14 @@ pub enum TraceError {
         /// The source as given.
         given: String,
         /// The problem, in most cases with the right form of such a source.
-        problem: String,
+        problem: Problem,
     },
     /// A file or folder cannot be read at all.
     Unreadable {
         /// The file or folder.
         file: String,
         /// The problem.
-        problem: String,
+        problem: Problem,
     },
     /// A file is damaged or ends early, so that the rest of it cannot be read.
     BrokenOff {
@@ -36,7 +37,7 @@ pub enum TraceError {
         /// The line at which reading stopped, from 1.
         line: u64,
         /// The problem.
-        problem: String,
+        problem: Problem,
     },
     /// A line, row or entry is wrong.
     Row {
@@ -45,7 +46,7 @@ pub enum TraceError {
         /// The line, from 1.
         line: u64,
         /// The problem.
-        problem: String,
+        problem: Problem,
     },
     /// A field is wrong.
     Field {
@@ -56,7 +57,7 @@ pub enum TraceError {
         /// The field's name.
         field: String,
         /// The problem.
-        problem: String,
+        problem: Problem,
     },
     /// A field of a named machine, alloc set, job or Kubernetes object is wrong.
     Entry {
@@ -69,7 +70,7 @@ pub enum TraceError {
         /// The field's path in the entry.
         field: String,
         /// The problem.
-        problem: String,
+        problem: Problem,
     },
     /// The trace has no machine or no job, so there is nothing to pack.
     Empty {
@@ -80,33 +81,63 @@ pub enum TraceError {
     },
 }
 
-impl fmt::Display for TraceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let message = match self {
-            Self::UnknownFormat { given, known } => {
-                format!("unknown trace format in {given:?}; known are `{}`", known.join("`, `"))
+impl From<TraceError> for Problem {
+    fn from(error: TraceError) -> Self {
+        let problem = match error {
+            TraceError::UnknownFormat { given, known } => problem!(
+                UnknownFormat,
+                "unknown trace format in {trace:#?}; known are `{formats}`",
+                trace = given,
+                formats = known.join("`, `")
+            ),
+            TraceError::BadSource { given, problem } => {
+                problem!(BadSource, "trace {trace:#?}: {problem}", trace = given, problem)
             }
-            Self::BadSource { given, problem } => format!("trace {given:?}: {problem}"),
-            Self::Unreadable { file, problem } => format!("{file}: {problem}"),
-            Self::BrokenOff { file, line, problem } | Self::Row { file, line, problem } => {
-                format!("{file}:{line}: {problem}")
+            TraceError::Unreadable { file, problem } => {
+                problem!(Unreadable, "{file}: {problem}", file, problem)
             }
-            Self::Field { file, line, field, problem } => {
-                format!("{file}:{line}: field `{field}`: {problem}")
+            TraceError::BrokenOff { file, line, problem } => {
+                problem!(BrokenOff, "{file}:{line}: {problem}", file, line, problem)
             }
-            Self::Entry { file, line, entry, field, problem } => {
-                format!("{file}:{line}: {entry}: field `{field}`: {problem}")
+            TraceError::Row { file, line, problem } => {
+                problem!(BadRow, "{file}:{line}: {problem}", file, line, problem)
             }
-            Self::Empty { given, what } => format!("trace {given:?} is empty: it has no {what}"),
+            TraceError::Field { file, line, field, problem } => {
+                problem!(
+                    BadField,
+                    "{file}:{line}: field `{field}`: {problem}",
+                    file,
+                    line,
+                    field,
+                    problem
+                )
+            }
+            TraceError::Entry { file, line, entry, field, problem } => problem!(
+                BadField,
+                "{file}:{line}: {entry}: field `{field}`: {problem}",
+                file,
+                line,
+                entry,
+                field,
+                problem
+            ),
+            TraceError::Empty { given, what } => {
+                problem!(
+                    EmptyTrace,
+                    "trace {trace:#?} is empty: it has no {what}",
+                    trace = given,
+                    what
+                )
+            }
         };
-        // Any part may repeat what a file says, and control characters must not reach a terminal.
-        f.write_str(&one_line(&message))
+        problem.on_one_line()
     }
 }
 
-/// Replaces control characters, which file names and parsers' messages may contain, by spaces.
-pub fn one_line(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
+impl fmt::Display for TraceError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Problem::from(self.clone()).fmt(f)
+    }
 }
 
 /// Returns a hint to append to a YAML parser's message about `line`, or an empty text. Text copied

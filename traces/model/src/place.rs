@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use warnings::Problem;
+
 use crate::error::TraceError;
 
 /// A line of a file. The default is no line of any.
@@ -15,7 +17,7 @@ pub struct Place {
 
 impl Place {
     /// Returns an error about one field of this line.
-    pub fn field(&self, field: impl Into<String>, problem: impl Into<String>) -> TraceError {
+    pub fn field(&self, field: impl Into<String>, problem: impl Into<Problem>) -> TraceError {
         TraceError::Field {
             file: self.file.to_string(),
             line: self.line,

@@ -364,7 +364,7 @@ impl Submissions {
         if machines.fold(0, u64::saturating_add).max(self.taken_amount) >= 1 << 63 {
             let problem =
                 "its machines or its tasks have 8 EiB or more in all: check the units".to_owned();
-            return Err(TraceError::BadSource { given, problem });
+            return Err(TraceError::BadSource { given, problem: problem.into() });
         }
         let Some(begin_us) = self.first_us else {
             return Err(match self.first_late_us {
@@ -375,7 +375,7 @@ impl Submissions {
                         self.until_us / 1_000_000,
                         first_us / 1_000_000
                     );
-                    TraceError::BadSource { given, problem }
+                    TraceError::BadSource { given, problem: problem.into() }
                 }
             });
         };

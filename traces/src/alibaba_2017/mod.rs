@@ -200,7 +200,7 @@ fn find(folder: &Path, examiner: &mut Examiner) -> Result<[PathBuf; 2], TraceErr
             } else {
                 format!("contains neither `{wanted}` nor `{wanted}.gz`")
             };
-            TraceError::Unreadable { file: label(folder), problem }
+            TraceError::Unreadable { file: label(folder), problem: problem.into() }
         })
     };
     Ok([path(MACHINES)?, path(TASKS)?])

@@ -13,6 +13,7 @@ use flate2::write::DeflateEncoder;
 use serde::{Deserialize, Serialize};
 use traces_model::error::TraceError;
 use traces_tables::input::label;
+use warnings::problem;
 
 /// Some bytes of the file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -21,7 +22,10 @@ pub(crate) struct Block(Range<u64>);
 /// Returns the error about a temporary file.
 fn on_disk(error: &io::Error) -> TraceError {
     if error.kind() == io::ErrorKind::OutOfMemory {
-        let problem = "the memory has run out while a long trace was read from here; cut the trace with --from and --for, or part:N:TRACE";
+        let problem = problem!(
+            TooLarge,
+            "the memory has run out while a long trace was read from here; cut the trace with {--from} and {--for}, or part:N:TRACE"
+        );
         return TraceError::Unreadable {
             file: label(&std::env::temp_dir()),
             problem: problem.to_owned(),
@@ -30,7 +34,7 @@ fn on_disk(error: &io::Error) -> TraceError {
     let problem = format!(
         "cannot keep a long trace in temporary files: {error}; make room there, or name another folder in TMPDIR"
     );
-    TraceError::Unreadable { file: label(&std::env::temp_dir()), problem }
+    TraceError::Unreadable { file: label(&std::env::temp_dir()), problem: problem.into() }
 }
 
 #[derive(Debug, Default)]

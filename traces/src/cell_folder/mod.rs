@@ -110,7 +110,7 @@ fn parse(file: &InputFile) -> Result<Contents, TraceError> {
     let mut contents =
         jobfile::parse(&text, Words::AsTyped).map_err(|Fault { line, problem }| {
             let problem = format!("{problem}{}", odd_blank(&text, line));
-            TraceError::Row { file: file.label.to_string(), line, problem }
+            TraceError::Row { file: file.label.to_string(), line, problem: problem.into() }
         })?;
     for entry in contents.alloc_sets.iter_mut().chain(&mut contents.jobs) {
         if entry.spec.user.is_empty() {
@@ -187,7 +187,7 @@ fn judge(
         line: lines.of(&field),
         entry: one_line(entry),
         field,
-        problem: one_line(&problem),
+        problem: one_line(&problem).into(),
     }))?;
     for amount in unlikely {
         examiner.note(FindingKind::UnlikelyAmount, &place, || format!("{entry}: {amount}"));

@@ -15,6 +15,7 @@ use traces_model::submissions::Run;
 use traces_tables::input::find_table;
 use traces_tables::records::Records;
 use traces_tables::rows::{Layout, plain, rounded};
+use warnings::Problem;
 
 use crate::format::{Format, Parents, Reader};
 use crate::jobs::rows::{JobRows, RowIndex};
@@ -192,8 +193,9 @@ pub fn read_machines(reader: &mut Reader<'_>, path: &Path) -> Result<Vec<Machine
     let is_known = |name: &str| COLUMNS.iter().any(|it| plain(it) == plain(name));
     let mut records =
         Records::open(&file, &Layout { is_known: &is_known, without_header: &COLUMNS })?;
-    let mut column =
-        |at: usize| records.column(COLUMNS[at])?.ok_or_else(|| records.lacks(COLUMNS[at], ""));
+    let mut column = |at: usize| {
+        records.column(COLUMNS[at])?.ok_or_else(|| records.lacks(COLUMNS[at], Problem::default()))
+    };
     let [name, rack, power, cpu, ram] =
         [column(0)?, column(2)?, column(3)?, column(4)?, column(5)?];
     records.report_unread(&mut reader.examiner);

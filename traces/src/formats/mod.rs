@@ -20,6 +20,7 @@ mod usage_sources;
 use std::fmt::Write as _;
 
 use traces_model::error::TraceError;
+use warnings::problem;
 
 use crate::format::Format;
 use crate::source::Source;
@@ -96,16 +97,24 @@ pub(crate) fn of(source: &Source) -> Result<&'static Format, TraceError> {
     }
     let reading = &source.reading;
     if !reading.cluster.is_empty() && !format.takes_cluster {
-        return Err(source.error("it has machines of its own, so --cluster does not apply"));
+        return Err(source.error(problem!(
+            UnfitTrace,
+            "it has machines of its own, so {--cluster} does not apply"
+        )));
     }
     if !reading.columns.is_empty() && !format.takes_columns {
-        return Err(source.error("its columns are fixed, so --columns does not apply"));
+        return Err(source
+            .error(problem!(UnfitTrace, "its columns are fixed, so {--columns} does not apply")));
     }
     if reading.slurm_conf.is_some() && !format.is_log() {
-        return Err(source.error("--slurm-conf is for a table of jobs or an SWF log"));
+        return Err(source
+            .error(problem!(UnfitTrace, "{--slurm-conf} is for a table of jobs or an SWF log")));
     }
     if reading.tables && format.name != "google-2011" {
-        return Err(source.error("--tables is for a folder that `replay --events` wrote"));
+        return Err(source.error(problem!(
+            UnfitTrace,
+            "{--tables} is for a folder that `replay --events` wrote"
+        )));
     }
     Ok(format)
 }

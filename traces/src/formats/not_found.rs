@@ -44,7 +44,7 @@ pub(crate) fn public_trace(source: &Source) -> Option<TraceError> {
     let problem = format!(
         "this public trace is not bundled; {how}, and prints the `--trace {format}:…` that reads them"
     );
-    Some(TraceError::BadSource { given: source.name.clone(), problem })
+    Some(TraceError::BadSource { given: source.name.clone(), problem: problem.into() })
 }
 
 /// Returns the error for a source that does not begin with the name of a format.
@@ -59,7 +59,7 @@ pub(crate) fn without_format(source: &Source) -> TraceError {
                 "; the bundled traces are google-2011-4h and google-2011-t0, and --help lists the formats"
             };
             let problem = format!("cannot read: {error}{hint}");
-            TraceError::Unreadable { file: source.name.clone(), problem }
+            TraceError::Unreadable { file: source.name.clone(), problem: problem.into() }
         }
         Ok(_) | Err(_) => unknown_format(source),
     }

@@ -14,7 +14,7 @@ use traces_model::usage::{Usage, WINDOW_US as USAGE_WINDOW_US};
 use traces_tables::input::{InputFile, find_table};
 use traces_tables::records::{Records, parse_json};
 use traces_tables::rows::{Layout, rounded};
-use warnings::Note;
+use warnings::{Note, Problem, problem};
 
 use crate::format::{Format, Reader};
 use crate::jobs::{self, Jobs, Preset};
@@ -60,7 +60,10 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     if let Some(job) = jobs.rows.iter().find(|job| most.is_some() && job.ram > most)
         && !source.reading.columns.iter().any(|it| it.contains("ram="))
     {
-        let problem = "in MiB it is more than any machine has; state the unit, as in --columns ram=mem_capacity:KiB";
+        let problem = problem!(
+            UnclearUnit,
+            "in MiB it is more than any machine has; state the unit, as in {--columns=ram=mem_capacity:KiB}"
+        );
         return Err(jobs.place(&job).field("mem_capacity", problem));
     }
     let has_power = machines.iter().any(|it| it.terms().power.is_some());
@@ -82,7 +85,8 @@ fn rows(
 ) -> Result<(), TraceError> {
     let is_known = |name: &str| name == "id" || names.contains(&name);
     let mut records = Records::open(file, &Layout { is_known: &is_known, without_header: &[] })?;
-    let mut column = |name| records.column(name)?.ok_or_else(|| records.lacks(name, ""));
+    let mut column =
+        |name| records.column(name)?.ok_or_else(|| records.lacks(name, Problem::default()));
     let [id, first, second] = [column("id")?, column(names[0])?, column(names[1])?];
     records.for_each(&mut reader.examiner, |row, _| {
         let number = |column| {
@@ -186,7 +190,10 @@ struct Memory {
 
 fn hosts(reader: &mut Reader<'_>, path: &Path) -> Result<Vec<Machine>, TraceError> {
     let file = reader.read(path)?;
-    let wrong = |problem: String| TraceError::Unreadable { file: file.label.to_string(), problem };
+    let wrong = |problem: String| TraceError::Unreadable {
+        file: file.label.to_string(),
+        problem: problem.into(),
+    };
     let mut all = Vec::new();
     for cluster in parse_json::<Topology>(&file)?.clusters {
         for Host { name, count, cpu, memory, gpu } in cluster.hosts {

@@ -285,7 +285,7 @@ impl Rows for Log<'_> {
                 return Some(Err(TraceError::BrokenOff {
                     file,
                     line,
-                    problem: format!("damaged, or ends early: {problem}"),
+                    problem: format!("damaged, or ends early: {problem}").into(),
                 }));
             }
             let bytes = (!rest.is_empty()).then_some(&rest[..end.unwrap_or(rest.len())])?;
@@ -296,7 +296,7 @@ impl Rows for Log<'_> {
                 None => {
                     let problem =
                         "this is no record of the form DATE;TYPE;ID;KEY=VALUE …".to_owned();
-                    return Some(Err(TraceError::Row { file, line, problem }));
+                    return Some(Err(TraceError::Row { file, line, problem: problem.into() }));
                 }
                 // The subjobs of an array have records of their own.
                 Some([kind, id, _]) if kind != "E" || id.contains("[]") => {
@@ -321,7 +321,7 @@ impl Rows for Log<'_> {
                         file,
                         line,
                         field,
-                        problem: format!("{} is not as PBS writes it", quoted(value)),
+                        problem: format!("{} is not as PBS writes it", quoted(value)).into(),
                     };
                     return Some(row(id, &pairs).map(|row| self.row = row).map_err(wrong));
                 }

@@ -10,6 +10,7 @@ use traces_model::submissions::Run;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::units;
 use traces_tables::records::parse_json;
+use warnings::problem;
 
 use crate::format::{Format, Reader};
 use crate::jobs::{self, JobRow, Jobs, Preset};
@@ -81,7 +82,9 @@ fn original(reader: &mut Reader<'_>, file: &InputFile) -> Result<Jobs, TraceErro
         .flat_map(|it| it.split(','))
         .any(|it| !it.starts_with("machine."))
     {
-        return Err(reader.source.error("--columns does not apply to `cluster_job_log`"));
+        return Err(reader
+            .source
+            .error(problem!(UnfitTrace, "{--columns} does not apply to `cluster_job_log`")));
     }
     let mut jobs = Jobs::new(file.label.clone(), true);
     reader.examiner.open(&file.label);

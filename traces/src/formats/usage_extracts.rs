@@ -12,7 +12,7 @@ use traces_model::history::History;
 use traces_tables::input::{self, InputFile, find_table};
 use traces_tables::records::Records;
 use traces_tables::rows::{Layout, rounded};
-use warnings::Note;
+use warnings::{Note, Problem};
 
 use super::usage_sources;
 use crate::format::{Format, Reader};
@@ -129,8 +129,9 @@ pub(super) fn for_each_row_of(
 ) -> Result<(), TraceError> {
     let layout = Layout { is_known: &|name| names.contains(&name), without_header };
     let mut records = Records::open(file, &layout)?;
-    let columns =
-        names.iter().map(|name| records.column(name)?.ok_or_else(|| records.lacks(name, "")));
+    let columns = names
+        .iter()
+        .map(|name| records.column(name)?.ok_or_else(|| records.lacks(name, Problem::default())));
     let columns: Vec<usize> = columns.collect::<Result<_, _>>()?;
     records.for_each(&mut reader.examiner, |records, _| each(Row { records, columns: &columns }))
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use traces_model::error::TraceError;
 use traces_tables::input::{self, listed, unpacked};
-use warnings::Note;
+use warnings::{Note, problem};
 
 use super::usage_extracts::{
     Days, GOOGLE_BYTES, GOOGLE_MILLI_CPU, GoogleJob, for_each_row_of, request, whole,
@@ -57,10 +57,11 @@ pub(super) fn bitbrains_vms(
         vms.extend(bitbrains_vm(*id, &bitbrains_windows(reader, path)?));
     }
     if vms.is_empty() {
-        return Err(reader.source.error(
+        return Err(reader.source.error(problem!(
+            UnfitTrace,
             "no VM ran in the 14 days from 9 August 2013, as those of rnd/2013-8 do; \
-             --usage reads the files of other months",
-        ));
+             {--usage} reads the files of other months"
+        )));
     }
     let note = Note::PartlyRunningVms { kept_count: vms.len(), vm_count: files.len() };
     reader.examiner.tell(&reader.source.format, note);
@@ -145,7 +146,7 @@ pub(super) fn google_jobs(
     let job_count = files.keys().map(|name| name.job).collect::<BTreeSet<_>>().len();
     let note = Note::JobsWithoutRequests { kept_count: jobs.len(), job_count };
     if jobs.is_empty() {
-        return Err(reader.source.error(note.to_string()));
+        return Err(reader.source.error(note));
     }
     reader.examiner.tell(&reader.source.format, note);
 
@@ -160,7 +161,10 @@ pub(super) fn google_jobs(
         })?;
         if cpu.len() != WINDOWS_PER_DAY {
             let problem = format!("expected {WINDOWS_PER_DAY} rows, found {}", cpu.len());
-            return Err(TraceError::Unreadable { file: input::label(path), problem });
+            return Err(TraceError::Unreadable {
+                file: input::label(path),
+                problem: problem.into(),
+            });
         }
         job.cpu.insert(*day, cpu);
         job.memory.insert(*day, memory);

@@ -30,7 +30,7 @@ pub(super) fn parts(
             Some(_) => OF_2019.to_owned(),
             None => "contains neither `part-*.csv.gz` nor `part-*.csv`".to_owned(),
         };
-        return Err(TraceError::Unreadable { file: label(&table_folder), problem });
+        return Err(TraceError::Unreadable { file: label(&table_folder), problem: problem.into() });
     }
     // A replay opens each part only when it gets there.
     for (_, path) in &parts {
@@ -86,7 +86,7 @@ fn missing(folder: &Path, table: &str) -> TraceError {
             Ok(_) => "changed while it was read".to_owned(),
         }
     };
-    TraceError::Unreadable { file: label(folder), problem }
+    TraceError::Unreadable { file: label(folder), problem: problem.into() }
 }
 
 fn is_part_or_packed(name: &str) -> bool {

@@ -100,7 +100,7 @@ pub(crate) fn follow(
         let problem = "all events come after time 0: add the first part of the table \
             (part-00000-of-00500.csv.gz), which has the tasks of time 0";
         let file = format!("{}/{TASK_EVENTS}", tables.label);
-        return Err(TraceError::Unreadable { file, problem: problem.to_owned() });
+        return Err(TraceError::Unreadable { file, problem: problem.into() });
     }
     Ok(())
 }

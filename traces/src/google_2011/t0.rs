@@ -71,7 +71,7 @@ pub(crate) fn read(
         let found = files.iter().find(|(name, _)| name.to_lowercase().starts_with(wanted));
         let (_, path) = found.ok_or_else(|| TraceError::Unreadable {
             file: label(folder),
-            problem: format!("contains neither `{wanted}.gz` nor `{wanted}`"),
+            problem: format!("contains neither `{wanted}.gz` nor `{wanted}`").into(),
         })?;
         InputFile::read(path)
     };

@@ -436,8 +436,11 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<Option<History>, TraceE
     }
     reader.hash.add(NAME, &file);
     let text = file.whole_text()?;
-    let wrong =
-        |problem: String| TraceError::Row { file: file.label.to_string(), line: 2, problem };
+    let wrong = |problem: String| TraceError::Row {
+        file: file.label.to_string(),
+        line: 2,
+        problem: problem.into(),
+    };
     let stored =
         serde_json::from_str::<Option<Stored>>(text.split_once('\n').unwrap_or_default().1);
     let Some(stored) = stored.map_err(|error| wrong(error.to_string()))? else { return Ok(None) };

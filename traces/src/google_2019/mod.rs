@@ -33,7 +33,7 @@ use traces_model::usage::parts_of;
 use traces_tables::input::{Reach, files_in, label};
 use traces_tables::progress::Step;
 use traces_tables::rows::plain;
-use warnings::Note;
+use warnings::{Note, problem};
 
 use self::rows::{Instance, Rows, Table};
 use self::spilled::{EVENTS_A_TASK, Losses, Spilled};
@@ -96,9 +96,11 @@ fn read(reader: &mut Reader<'_>) -> Result<(Rows, Option<Spilled>), TraceError> 
             .check(&source.given)?;
     }
     match choices.iter().find(|it| !used.contains(it.field)) {
-        Some(it) => {
-            Err(source.error(format!("--columns: no table has the column {:?}", it.column)))
-        }
+        Some(it) => Err(source.error(problem!(
+            UnclearColumn,
+            "{--columns}: no table has the column {column:?}",
+            column = it.column
+        ))),
         None => Ok((rows, spilled)),
     }
 }

@@ -16,6 +16,7 @@ use traces_tables::input::InputFile;
 use traces_tables::mapped::Choice;
 use traces_tables::records::Records;
 use traces_tables::rows::{LIST_SEPARATOR, Layout, Value, items, plain, rounded};
+use warnings::problem;
 
 use super::runs::{self, Ending};
 use crate::format::Reader;
@@ -397,7 +398,10 @@ impl Rows {
         let lacks = |it: &&Column| columns[**it as usize].is_none() && !records.rows.omits_zeros();
         if let Some(&column) = table.required().iter().find(lacks) {
             let name = NAMES[column as usize];
-            return Err(records.lacks(name, &format!("; name it with --columns {name}=COLUMN")));
+            return Err(records.lacks(
+                name,
+                problem!(UnclearColumn, "; name it with {--columns=<name>=COLUMN}", name),
+            ));
         }
         records.report_unread(&mut reader.examiner);
         let until_us = reader.options.until_us;

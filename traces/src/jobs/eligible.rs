@@ -57,7 +57,9 @@ impl EligibleColumn {
             Err(error) if needs_order(&error) => return Err(error),
             Err(TraceError::Field { problem, .. }) if !self.is_chosen => {
                 let rows = Counted::EligibleWithoutTime;
-                examiner.remark(FindingKind::MissingValue, rows, &records.place(), || problem);
+                examiner.remark(FindingKind::MissingValue, rows, &records.place(), || {
+                    problem.to_string()
+                });
                 return Ok(());
             }
             Err(error) => return Err(error),

@@ -36,7 +36,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cell::Machine;
-use warnings::Note;
+use warnings::{Note, problem};
 
 use crate::machines::cluster::of_cluster;
 use crate::machines::{self, features, gpu_types, machine_table};
@@ -107,39 +107,32 @@ fn stated(
     if table.is_none()
         && machine_table::choices(reader)?.iter().any(|it| it.field.starts_with("machine."))
     {
-        return Err(
-            source.error("--columns names a field of machines, but there is no table of machines")
-        );
+        return Err(source.error(problem!(
+            UnfitTrace,
+            "{--columns} names a field of machines, but there is no table of machines"
+        )));
     }
     if table.is_none()
         && source.reading.cluster == [machines::INFER]
         && source.reading.catalogue.is_none()
     {
-        let inferred = Inferred::of(jobs)
-            .map_err(|it| source.error(format!("--cluster infer: the table {it}")))?;
+        let inferred = Inferred::of(jobs).map_err(|it| {
+            source.error(problem!(UnfitTrace, "{--cluster=infer}: the table {reason}", reason = it))
+        })?;
         reader.examiner.tell(&jobs.file, inferred.note());
         return Ok(inferred.machines);
     }
     match (table, of_cluster(reader)?) {
-        (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error("name a table of machines or --catalogue, not both; its rows with a `max` are for rent")),
-        (Some(_), Some(_)) => Err(source.error("name a table of machines or --cluster, not both")),
+        (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error(problem!(Conflict, "name a table of machines or {--catalogue}, not both; its rows with a `max` are for rent"))),
+        (Some(_), Some(_)) => Err(source.error(problem!(Conflict, "name a table of machines or {--cluster}, not both"))),
         (Some(table), None) => {
             let file = reader.read_table(table)?;
             machine_table::read(reader, &file, &preset.machine_defaults())
         }
         (None, Some(machines)) => Ok(machines),
         (None, None) => Err(match Inferred::of(jobs) {
-            Ok(inferred) if !inferred.is_least => source.error(format!(
-                "it has no machines: state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8; hardly a job would wait on {}: {}",
-                inferred.written(),
-                machines::PROPOSAL
-            )),
-            Ok(inferred) => source.error(format!(
-                "it has no machines; by {}, there were at least {}: {}, or state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8",
-                inferred.evidence(),
-                inferred.written(),
-                machines::PROPOSAL
-            )),
+            Ok(inferred) if !inferred.is_least => source.error(problem!(InferableMachines, "it has no machines: state them, as in {--cluster=16:cpu=48,ram=376Gi,gpu=8}; hardly a job would wait on {machines}: take these with {--cluster=infer}", machines = inferred.written())),
+            Ok(inferred) => source.error(problem!(InferableMachines, "it has no machines; by {evidence}, there were at least {machines}: take these with {--cluster=infer}, or state them, as in {--cluster=16:cpu=48,ram=376Gi,gpu=8}", evidence = inferred.evidence(), machines = inferred.written())),
             Err(_) => machines::missing(source),
         }),
     }

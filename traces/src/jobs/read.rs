@@ -19,7 +19,7 @@ use traces_tables::mapped::units::DateOrder;
 use traces_tables::mapped::{Choice, Opening, with_date_order};
 use traces_tables::records::Records;
 use traces_tables::rows::items;
-use warnings::{GpuColumn, Note};
+use warnings::{GpuColumn, Note, problem};
 
 use super::eligible::EligibleColumn;
 use super::extra_columns::ExtraRows;
@@ -207,7 +207,7 @@ impl Jobs {
         let is_mapped: [bool; FIELDS.len()] = std::array::from_fn(|field| table.mapping.has(field));
         let has = |field: usize| is_mapped[field];
         let lacks = |field: usize| match preset.time_advice {
-            Some(advice) => table.records.lacks(FIELDS[field].name, advice),
+            Some(advice) => table.records.lacks(FIELDS[field].name, advice.into()),
             None => table.lacks(field),
         };
         if !has(SUBMIT) && !has(START) {
@@ -304,7 +304,8 @@ impl Jobs {
                 job.duration = Some(end.checked_sub(start).ok_or_else(wrong)?);
             }
             if job.tasks > 1 && job.nodes > 1 {
-                let problem = "does not go with several tasks: add --columns tasks=- or nodes=-";
+                let problem =
+                    problem!("does not go with several tasks: add {--columns=tasks=-} or nodes=-");
                 return Err(mapping.error(records, NODES, problem));
             }
             if has_steps {
@@ -343,8 +344,12 @@ impl Jobs {
             Some(text) => {
                 let band = Band::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(&text));
                 let number = || Priority::new(u16::try_from(count(PRIORITY).ok()??).ok()?);
-                let problem = "is neither 0 to 450 nor a band; --columns priority=- leaves it out";
-                band.map(priority_of).or_else(number).ok_or_else(|| wrong(PRIORITY, problem))?
+                let problem = || {
+                    problem!("is neither 0 to 450 nor a band; {--columns=priority=-} leaves it out")
+                };
+                band.map(priority_of)
+                    .or_else(number)
+                    .ok_or_else(|| mapping.error(records, PRIORITY, problem()))?
             }
         };
         let is_gang = match text(GANG).map(|it| it.to_lowercase()).as_deref() {

@@ -3,6 +3,7 @@
 use cell::queue::PARTITION_PREFIX;
 use cell::{Bytes, Machine, MilliCpu};
 use traces_model::error::TraceError;
+use warnings::problem;
 
 use super::{INFER, add_alike, gpu_count, join_partition, set_type};
 use crate::format::Reader;
@@ -19,7 +20,14 @@ pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>
     let source = reader.source;
     let mut groups: Vec<(u64, Machine, Offer)> = Vec::new();
     for option in &source.reading.cluster {
-        let wrong = |problem: &str| source.error(format!("--cluster {option}: {problem}"));
+        let wrong = |reason: &str| {
+            source.error(problem!(
+                BadValue,
+                "{--cluster=<value>}: {reason}",
+                value = option,
+                reason
+            ))
+        };
         if option == INFER {
             return Err(wrong("that is for a table of jobs, and goes with no other machines"));
         }
@@ -65,13 +73,15 @@ pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>
     }
     let mut machines = Vec::new();
     for (count, mut model, offer) in groups {
-        offer
-            .apply(&mut model, count, false)
-            .map_err(|(key, problem)| source.error(format!("--cluster: `{key}` {problem}")))?;
+        offer.apply(&mut model, count, false).map_err(|(key, problem)| {
+            source.error(problem!(BadValue, "{--cluster}: `{key}` {reason}", key, reason = problem))
+        })?;
         let spare_count = offer.most.map_or(0, |it| it - count);
         let added = add_alike(&mut machines, count, &model)
             .and_then(|()| add_spare(&mut machines, spare_count, &model));
-        added.map_err(|problem| source.error(format!("--cluster {problem}")))?;
+        added.map_err(|problem| {
+            source.error(problem!(BadValue, "{--cluster} {reason}", reason = problem))
+        })?;
     }
     if let Some(path) = &source.reading.catalogue {
         let catalogue = Catalogue::read(path, &source.table_options(reader.examiner.options()))?;

@@ -153,7 +153,9 @@ pub(crate) fn read_rows(
             defaults.gpus_of_a_node
         }
         Err(_) if table.mapping.layout.is_some() => {
-            return Err(table.records.lacks("CPUS", &format!("; run `{}`", listings::COMMAND)));
+            return Err(table
+                .records
+                .lacks("CPUS", format!("; run `{}`", listings::COMMAND).into()));
         }
         Err(error) => return Err(error),
     };
@@ -170,7 +172,10 @@ pub(crate) fn read_rows(
     })?;
     if inventory.machines.is_empty() && examiner.has_found(FindingKind::SkippedRow) {
         let problem = format!("it has no machine{}", examiner.why_no_rows());
-        return Err(TraceError::Unreadable { file: file.label.to_string(), problem });
+        return Err(TraceError::Unreadable {
+            file: file.label.to_string(),
+            problem: problem.into(),
+        });
     }
     Ok(inventory.machines)
 }

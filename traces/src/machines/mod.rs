@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cell::queue::PARTITION_PREFIX;
 use cell::{Capacity, Constraint, GPU_DEVICE_COUNT_MAX, Machine, Predicate, Strength};
 use traces_model::error::TraceError;
-use warnings::Note;
+use warnings::{Note, problem};
 
 use crate::source::Source;
 
@@ -33,7 +33,6 @@ pub(crate) const COUNT_MAX: u64 = 1_000_000;
 
 /// The value of `--cluster` that takes the machines from the jobs, and the words of an error that proposes it.
 pub(crate) const INFER: &str = "infer";
-pub(crate) const PROPOSAL: &str = "take these with --cluster infer";
 
 pub(crate) fn set_type(machine: &mut Machine, name: &str) {
     machine.attributes.insert(Machine::TYPE_ATTRIBUTES[0].to_owned(), name.to_owned());
@@ -134,7 +133,10 @@ impl<'a> Partitions<'a> {
 }
 
 pub(crate) fn missing(source: &Source) -> TraceError {
-    source.error("it has no machines: state them, as in --cluster 16:cpu=48,ram=376Gi,gpu=8")
+    source.error(problem!(
+        NoMachines,
+        "it has no machines: state them, as in {--cluster=16:cpu=48,ram=376Gi,gpu=8}"
+    ))
 }
 
 pub(crate) fn gpu_count(count: u64) -> Result<u32, String> {

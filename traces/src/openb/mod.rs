@@ -125,7 +125,10 @@ fn read_nodes(
     let mut table = table.map_err(|error| {
         if Table::open(file, Header::FirstLine, POD_COLUMNS, POD_COLUMNS_REQUIRED).is_ok() {
             let problem = "this is a pod list: write `openb:NODES,PODS`".to_owned();
-            return TraceError::Unreadable { file: file.label.to_string(), problem };
+            return TraceError::Unreadable {
+                file: file.label.to_string(),
+                problem: problem.into(),
+            };
         }
         other_traces::named(file, error)
     })?;

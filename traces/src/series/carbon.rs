@@ -7,7 +7,7 @@ use traces_model::history::History;
 use traces_tables::input::{self, InputFile};
 use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{Field, Opening, Schema, Table, pasteable, with_date_order, words};
-use warnings::Warning;
+use warnings::{Warning, problem};
 
 use super::{SeriesOptions, TIME_FIELD, clock, read_samples, series_of, value_columns};
 use crate::remarks::Remarks;
@@ -80,7 +80,11 @@ fn intensity_field(
             if table.mapping.has(INTENSITY)
                 && table.records.column(name)? != table.mapping.column(INTENSITY) =>
         {
-            return Err(wrong(format!("--columns names another intensity than {}", quoted(name))));
+            return Err(wrong(problem!(
+                Conflict,
+                "{--columns} names another intensity than {name:?}",
+                name
+            )));
         }
         _ if table.mapping.has(INTENSITY) => return Ok(INTENSITY),
         Some(name) => name.to_owned(),
@@ -90,7 +94,7 @@ fn intensity_field(
                 columns.retain(|column| names_intensity(&column.name));
             }
             let first = columns.first().ok_or_else(|| {
-                wrong("it has no values: no column besides the time has numbers".to_owned())
+                wrong("it has no values: no column besides the time has numbers".into())
             })?;
             let unit = |name| Kind::Intensity.unit_in_name(name);
             if columns.iter().any(|column| {
@@ -100,8 +104,13 @@ fn intensity_field(
                     columns.iter().take(80).map(|column| quoted(&column.name)).collect();
                 let (count, names, example) =
                     (columns.len(), names.join(", "), pasteable(&first.name));
-                return Err(wrong(format!(
-                    "it has {count} series, {names}: name one, as in {path}:{example}, or add --columns carbon.intensity={example}"
+                return Err(wrong(problem!(
+                    UnclearColumn,
+                    "it has {count} series, {names}: name one, as in {path}:{example}, or add {--columns=carbon.intensity=<example>}",
+                    count,
+                    names,
+                    path,
+                    example
                 )));
             }
             first.name.clone()

@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use traces_model::error::{TraceError, quoted};
+use traces_model::error::TraceError;
 use traces_model::history::History;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::{look_like_day_numbers, units};
-use warnings::Warning;
+use warnings::{Problem, Warning, problem};
 
 use super::{Samples, SeriesOptions};
 use crate::jobs::DATE_US_MIN;
@@ -48,7 +48,11 @@ pub(super) fn set(
     let start_us = options.start.as_ref().map(|text| {
         let date_us = units::instant(text, None).ok().and_then(|us| u64::try_from(us).ok());
         date_us.ok_or_else(|| {
-            wrong(format!("--series-start {} is no date, such as 2024-06-03", quoted(text)))
+            wrong(problem!(
+                BadValue,
+                "{--series-start} {value:?} is no date, such as 2024-06-03",
+                value = text
+            ))
         })
     });
     let origin_us = match (start_us.transpose()?, history.log.origin_us) {
@@ -75,9 +79,10 @@ pub(super) fn set(
     let doubt =
         day_number_advice.take().filter(|_| look_like_day_numbers(first_us, coverage.last_us()));
     if first_us > coverage.trace_us.start {
-        return Err(wrong(format!(
-            "it begins after the trace: {}",
-            doubt.map_or_else(|| coverage.periods(), |note| note.to_string())
+        return Err(wrong(problem!(
+            UnfitTrace,
+            "it begins after the trace: {advice}",
+            advice = doubt.map_or_else(|| coverage.periods(), Problem::from)
         )));
     }
     warnings.extend(doubt.map(|note| Warning::TableDoubt { file: file.label.to_string(), note }));
@@ -103,21 +108,23 @@ impl Coverage {
     }
 
     /// Names both periods, and the option that moves the trace into the series. A midnight keeps the trace's times of day.
-    fn periods(&self) -> String {
+    fn periods(&self) -> Problem {
         let first_us = self.times_us[0];
         let [first, last, begin, end] =
             [first_us, self.last_us(), self.trace_us.start, self.trace_us.end].map(shown);
         let periods =
             format!("its rows are from {first} to {last}, and the trace is from {begin} to {end}");
         if first_us < DATE_US_MIN {
-            return periods;
+            return periods.into();
         }
         let midnight_us =
             Some(first_us.next_multiple_of(DAY_US)).filter(|&us| us <= self.last_us());
         let start = shown(midnight_us.unwrap_or(first_us));
-        format!(
-            "{periods}; to move the trace into the series, add --series-start {}",
-            start.trim_end_matches("T00:00:00")
+        problem!(
+            UnfitTrace,
+            "{periods}; to move the trace into the series, add {--series-start=<start>}",
+            start = start.trim_end_matches("T00:00:00"),
+            periods
         )
     }
 
@@ -126,7 +133,7 @@ impl Coverage {
             .usual_step_us()
             .is_some_and(|step_us| self.last_us() + step_us <= self.trace_us.start)
         {
-            let (file, periods) = (self.file.to_string(), self.periods());
+            let (file, periods) = (self.file.to_string(), self.periods().to_string());
             warnings.push(Warning::SeriesEndsEarly { file, periods });
         }
     }
@@ -142,7 +149,7 @@ impl Coverage {
         if let Some([before, after]) =
             gaps.max_by_key(|[before, after]| after - before).map(|gap| gap.map(shown))
         {
-            let (file, periods) = (self.file.to_string(), self.periods());
+            let (file, periods) = (self.file.to_string(), self.periods().to_string());
             warnings.push(Warning::SeriesGap { file, before, after, periods });
         }
     }

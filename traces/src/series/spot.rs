@@ -9,6 +9,7 @@ use traces_model::finding::FindingKind;
 use traces_model::history::History;
 use traces_tables::mapped::{Choice, Table, listed, pasteable};
 use traces_tables::rows::plain;
+use warnings::{Problem, problem};
 
 use super::{NamedColumn, SCHEMA, SeriesOptions, read_numbers, value_columns};
 use crate::remarks::Remarks;
@@ -77,13 +78,20 @@ impl SpotTypes {
             choices.iter().filter(|choice| fixed_fields.iter().all(|field| field != choice.field))
         {
             let name = &choice.field[SCHEMA.prefix.len()..];
-            let wrong = |problem: &str| wrong(format!("--columns {}: {problem}", choice.field));
+            let wrong = |reason: &str| {
+                wrong(problem!(
+                    BadValue,
+                    "{--columns=<choice>}: {reason}",
+                    choice = choice.field,
+                    reason
+                ))
+            };
             if choice.unit.is_some() {
                 return Err(wrong("a number of machines has no unit"));
             }
             if choice.column == "-" {
                 if table.records.rows.names().iter().all(|column| plain(column) != plain(name)) {
-                    return Err(table.records.lacks(name, ""));
+                    return Err(table.records.lacks(name, Problem::default()));
                 }
                 let is_exact = unclaimed.iter().any(|column| column.name == name);
                 unclaimed.retain(|column| {
@@ -104,7 +112,7 @@ impl SpotTypes {
             let position = table
                 .records
                 .column(choice.column)?
-                .ok_or_else(|| table.records.lacks(choice.column, ""))?;
+                .ok_or_else(|| table.records.lacks(choice.column, Problem::default()))?;
             let column = table.records.rows.names()[position].clone();
             unclaimed.retain(|other| {
                 self.find(&other.name).map_or(other.name != column, |own| own != series)
@@ -134,19 +142,19 @@ impl SpotTypes {
 }
 
 /// Says what can be done with a column that is named for no type. The `open_types` have no column yet.
-fn unknown_column(column: &str, open_types: &BTreeSet<&String>) -> String {
+fn unknown_column(column: &str, open_types: &BTreeSet<&String>) -> Problem {
     let (prefix, option) = (SCHEMA.prefix, pasteable(column));
     let in_header = open_types.iter().filter(|name| loose(column).contains(&loose(name)));
     let likeliest = in_header.max_by_key(|name| name.len()).or(open_types.first());
-    let to_read = likeliest.map_or(String::new(), |name| {
-        format!(
-            "to read it as the supply of {}, add --columns {prefix}{}={option}, or ",
-            quoted(name),
-            pasteable(name)
-        )
+    let to_read = likeliest.map_or_default(|name| {
+        problem!("to read it as the supply of {name:?}, add {--columns=<prefix><spot_type>=<option>}, or ", name, spot_type = pasteable(name), prefix, option)
     });
-    format!(
-        "the column {} is of no spot type; {to_read}to ignore it, add --columns {prefix}{option}=-",
-        quoted(column)
+    problem!(
+        UnclearColumn,
+        "the column {column:?} is of no spot type; {to_read}to ignore it, add {--columns=<prefix><option>=-}",
+        column,
+        to_read,
+        prefix,
+        option
     )
 }

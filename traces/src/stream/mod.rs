@@ -31,7 +31,7 @@ use self::store::{Index, Sorter};
 pub use self::stretches::Stretcher;
 use self::usage::{StoredUsage, UsageIndex};
 use crate::cache::Files;
-use crate::memory::{Held, Need};
+use crate::memory::{Cause, Held, Need};
 
 /// The number of rows of usage that take about as much memory as a task.
 pub(crate) const USAGE_ROWS_A_TASK: u64 = 8;
@@ -56,7 +56,7 @@ impl Sizes {
 /// How a caller wants a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holding {
-    /// In memory, however long it is. An error names the option that needs this, if it is given.
+    /// In memory, however long it is. An error names the [options](Cause::Options) that need this, if they are given.
     Whole(Option<&'static str>),
     /// On disk, if it is long.
     Streamed(Sizes),
@@ -68,9 +68,9 @@ impl Holding {
     }
 
     /// Returns why a trace is held whole, if it is.
-    pub(crate) const fn held(self) -> Held<'static> {
+    pub(crate) fn held(self) -> Held<'static> {
         match self {
-            Self::Whole(cause) => Held::Whole(cause),
+            Self::Whole(cause) => Held::Whole(cause.map(Cause::Options)),
             Self::Streamed(_) => Held::Whole(None),
         }
     }
@@ -283,7 +283,11 @@ impl Stream {
     ///
     /// # Errors
     /// If they would not fit the memory, or the temporary file cannot be read.
-    pub fn whole(&self, history: &History, cause: Option<&str>) -> Result<History, TraceError> {
+    pub fn whole(
+        &self,
+        history: &History,
+        cause: Option<Cause<'_>>,
+    ) -> Result<History, TraceError> {
         Need::of_new(self.weight(), Held::Whole(cause)).check(&history.source)?;
         let groups: Vec<Group> = self.groups_from(0).collect::<Result<_, _>>()?;
         let folded = Piece::of_groups(frame_of(history), &groups);
@@ -327,7 +331,7 @@ impl Recording {
     pub(crate) fn held_as(self, holding: Holding) -> Result<Self, TraceError> {
         match (&self.stream, holding) {
             (Some(stream), Holding::Whole(cause)) => {
-                stream.whole(&self.history, cause).map(Self::from)
+                stream.whole(&self.history, cause.map(Cause::Options)).map(Self::from)
             }
             (None, _) | (_, Holding::Streamed(_)) => Ok(self),
         }

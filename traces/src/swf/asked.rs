@@ -7,7 +7,7 @@ use traces_tables::input::InputFile;
 use traces_tables::mapped::Choice;
 use traces_tables::mapped::units::Kind;
 use traces_tables::rows::rounded;
-use warnings::Note;
+use warnings::{Note, problem};
 
 use super::{COLUMNS, Line, MEMORY, PARTITION};
 use crate::machines::Partitions;
@@ -25,8 +25,15 @@ impl Asked {
     pub(super) fn of(source: &Source) -> Result<Self, TraceError> {
         let mut asked = Self::default();
         for Choice { field, column, unit } in source.choices(&["ram", "job-ram", "partition"])? {
-            let wrong =
-                |problem: &str| source.error(format!("--columns {field}={column}: {problem}"));
+            let wrong = |reason: &str| {
+                source.error(problem!(
+                    BadValue,
+                    "{--columns=<field>=<column>}: {reason}",
+                    field,
+                    column,
+                    reason
+                ))
+            };
             let position = column.parse::<usize>().ok().and_then(|it| it.checked_sub(1));
             let position = position.ok_or_else(|| wrong("write the number of a field, from 1"))?;
             let size = Kind::Bytes.unit(unit.unwrap_or("KiB")).map(|it| it.1);
@@ -48,13 +55,16 @@ impl Asked {
 
     pub(super) fn check(&self, source: &Source, machines: &[Machine]) -> Result<(), TraceError> {
         if self.memory.is_some() && machines.iter().all(|it| it.capacity.ram.0 == 0) {
-            return Err(source
-                .error("a log does not state its nodes' memory: add --cluster 16:cpu=8,ram=32Gi"));
+            return Err(source.error(problem!(
+                MissingOption,
+                "a log does not state its nodes' memory: add {--cluster=16:cpu=8,ram=32Gi}"
+            )));
         }
         if self.partition.is_some() && Partitions::of(machines).is_one_pool() {
-            return Err(source.error(
-                "no comment says which nodes a partition has: add --cluster 16:cpu=8,partition=1",
-            ));
+            return Err(source.error(problem!(
+                MissingOption,
+                "no comment says which nodes a partition has: add {--cluster=16:cpu=8,partition=1}"
+            )));
         }
         Ok(())
     }

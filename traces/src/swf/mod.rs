@@ -34,6 +34,7 @@ use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, Start, TaskNumber};
 use traces_model::place::Place;
 use traces_model::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
+use warnings::problem;
 
 use traces_tables::input::{InputFile, Text};
 use traces_tables::table::{Header, Row, Table};
@@ -247,11 +248,14 @@ fn machines_of_header(
     let size = Size::read(&text.bytes).map_err(|(line, problem)| TraceError::Row {
         file: label(),
         line,
-        problem,
+        problem: problem.into(),
     })?;
     if size.processors().is_none() {
-        let problem = "no comment says how many processors there are: add a line such as \
-            `; MaxProcs: 128` at the top, or --cluster 16:cpu=8";
+        let problem = problem!(
+            NoMachines,
+            "no comment says how many processors there are: add a line such as \
+            `; MaxProcs: 128` at the top, or {--cluster=16:cpu=8}"
+        );
         return Err(TraceError::Unreadable { file: label(), problem: problem.to_owned() });
     }
     let partitions =

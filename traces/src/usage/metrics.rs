@@ -5,6 +5,7 @@ use traces_tables::input::{InputFile, unpacked};
 use traces_tables::mapped::mapping::unknown_unit_in;
 use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{names_provision, names_share, words};
+use warnings::problem;
 
 use super::layout::{field_of, option_name};
 use super::prometheus::VALUE;
@@ -62,7 +63,7 @@ pub(super) fn refuse_counter(metric: &str, file: &InputFile) -> Result<(), Trace
     }
     let problem =
         format!("{} is a counter, and not a usage: export irate(METRIC[2m])", quoted(metric));
-    Err(TraceError::Unreadable { file: file.label.to_string(), problem })
+    Err(TraceError::Unreadable { file: file.label.to_string(), problem: problem.into() })
 }
 
 /// Returns the unit that the name of a metric states. An unknown unit, or a share of something unnamed, is an error.
@@ -142,21 +143,28 @@ fn ask_for_share(origin: &str, resource: Resource, file: &InputFile) -> TraceErr
         Resource::Cpu => "share-of-request, or percent for a percentage of one core",
         Resource::Memory => "share-of-request",
     };
-    let problem = format!(
-        "{origin} does not say of what it is a share: add --columns {}={VALUE}:percent-of-request if that guess is right, \
+    let problem = problem!(
+        UnclearUnit,
+        "{origin} does not say of what it is a share: add {--columns=<field>=<value>:percent-of-request} if that guess is right, \
          or state another unit, such as {others}",
-        option_name(field_of(resource))
+        field = option_name(field_of(resource)),
+        origin,
+        value = VALUE,
+        others
     );
     TraceError::Unreadable { file: file.label.to_string(), problem }
 }
 
 fn ask_for_unit(unit: &str, origin: &str, resource: Resource, file: &InputFile) -> TraceError {
-    let problem = format!(
-        "the unit {} in {origin} is not understood: convert the values, or add --columns {}={VALUE}:UNIT, where UNIT is \
-         one of {}",
-        quoted(unit),
-        option_name(field_of(resource)),
-        kind_of(resource).unit_names()
+    let problem = problem!(
+        UnclearUnit,
+        "the unit {unit:?} in {origin} is not understood: convert the values, or add {--columns=<field>=<value>:UNIT}, where UNIT is \
+         one of {units}",
+        unit,
+        field = option_name(field_of(resource)),
+        units = kind_of(resource).unit_names(),
+        origin,
+        value = VALUE
     );
     TraceError::Unreadable { file: file.label.to_string(), problem }
 }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use traces_model::error::TraceError;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::{Choice, Table};
+use warnings::problem;
 
 use super::layout::{Layout, RAM, SCHEMA};
 use super::metrics::resource_in;
@@ -55,9 +56,10 @@ pub(super) fn ask_for_all(
     let adds_advice = parts.len() > 1 && (is_wide || labels.len() > 1);
     adds_advice.then(|| TraceError::Unreadable {
         file: labels.join(", "),
-        problem: format!(
-            "some numbers lack their units: check these guesses, and add --columns {}",
-            parts.join(",")
+        problem: problem!(
+            UnclearUnit,
+            "some numbers lack their units: check these guesses, and add {--columns=<parts>}",
+            parts = parts.join(",")
         ),
     })
 }

@@ -97,7 +97,7 @@ pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
     } else {
         let answer: Answer = parse_json(file)?;
         if let Some(error) = answer.error {
-            return Err(unreadable(format!("Prometheus answered with an error: {error}")));
+            return Err(unreadable(format!("Prometheus answered with an error: {error}").into()));
         }
         answer.data.map_or(answer.result, |data| data.result)
     };
@@ -106,7 +106,7 @@ pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
     }
     if series.iter().all(|series| series.values.is_empty()) {
         return Err(unreadable(
-            "Prometheus found no samples: check the query and its period".to_owned(),
+            "Prometheus found no samples: check the query and its period".into(),
         ));
     }
 

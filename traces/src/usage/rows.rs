@@ -12,7 +12,7 @@ use traces_tables::mapped::mapping::{Mapping, whole_amount};
 use traces_tables::mapped::{Conflict, Table, look_like_day_numbers, pasteable, with_date_order};
 use traces_tables::records::Records;
 use traces_tables::rows::Value;
-use warnings::Note;
+use warnings::{Note, Problem, problem};
 
 use super::containers::{Container, ContainerLabels, join_runs};
 use super::layout::{
@@ -126,12 +126,16 @@ fn with_advice(mut error: TraceError, table: &Table<'_>, subjects: &Subjects) ->
         && !table.records.rows.names().is_empty()
     {
         if lacks(&[TIME, STEP]) {
-            *problem +=
-                "; if the rows have no times, state the time between them, as in usage.step=5min";
+            *problem = problem!(
+                "{problem}; if the rows have no times, state the time between them, as in usage.step=5min",
+                problem
+            );
         } else if lacks(&[ID, SERVICE, CPU, RAM]) {
             let example = quoted(subjects.example());
-            *problem += &format!(
-                "; if each column is a job or a pod, it needs that name from the trace, such as {example}"
+            *problem = problem!(
+                "{problem}; if each column is a job or a pod, it needs that name from the trace, such as {example}",
+                problem,
+                example
             );
         }
     }
@@ -145,7 +149,7 @@ struct Row<'a> {
 }
 
 impl Row<'_> {
-    fn error(self, field: usize, problem: &str) -> TraceError {
+    fn error(self, field: usize, problem: impl Into<Problem>) -> TraceError {
         self.mapping.error(self.records, field, problem)
     }
 
@@ -289,11 +293,16 @@ impl<'a> Reader<'a> {
         let mut samples = Vec::with_capacity(self.columns.len());
         for &MappedColumn { field, of, .. } in &self.columns {
             if let Some(missing) = row.mapping.missing_unit(row.records, field) {
-                let advice = format!(
-                    "add --columns usage.ram={VALUE}:{} if that guess is right",
-                    missing.likely
+                let advice = problem!(
+                    UnclearUnit,
+                    "add {--columns=usage.ram=<value>:<likely>} if that guess is right",
+                    likely = missing.likely,
+                    value = VALUE
                 );
-                return Err(row.error(field, &format!("{}: {advice}", missing.problem)));
+                return Err(row.error(
+                    field,
+                    problem!("{reason}: {advice}", reason = missing.problem, advice),
+                ));
             }
             samples.push(empty.with_only(of.resource, row.amount(field, of.resource)?));
         }
@@ -501,11 +510,15 @@ fn refuse_unknown_units(row: Row<'_>, fields: &[usize]) -> Result<(), TraceError
         if let Some(Note::UnknownUnit { column, unit, field, pasteable, units, .. }) =
             mapping.doubt_about_unit(records, field)
         {
-            let problem = format!(
-                "the unit {} of the column {} is not understood: convert the values, choose another column, or add \
-                 --columns {field}={pasteable}:UNIT, where UNIT is one of {units}",
-                quoted(&unit),
-                quoted(&column)
+            let problem = problem!(
+                UnclearUnit,
+                "the unit {unit:?} of the column {column:?} is not understood: convert the values, choose another column, or add \
+                 {--columns=<field>=<pasteable>:UNIT}, where UNIT is one of {units}",
+                unit,
+                column,
+                field,
+                pasteable,
+                units
             );
             return Err(TraceError::Unreadable { file: records.file.label.to_string(), problem });
         }

@@ -12,7 +12,7 @@ use traces_model::place::Place;
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::{Choice, TableOptions};
 use traces_tables::progress::Step;
-use warnings::Note;
+use warnings::{Note, problem};
 
 use super::assignment::Assigner;
 use super::containers::Containers;
@@ -78,7 +78,10 @@ fn list_files(paths: &[String], examiner: &mut Examiner) -> Result<Vec<PathBuf>,
         let in_folder = table_files(&path, examiner)?;
         if in_folder.is_empty() {
             let problem = "the folder has no files".to_owned();
-            return Err(TraceError::Unreadable { file: input::label(&path), problem });
+            return Err(TraceError::Unreadable {
+                file: input::label(&path),
+                problem: problem.into(),
+            });
         }
         files.extend(in_folder);
     }
@@ -153,12 +156,7 @@ impl Reading<'_> {
             for samples in containers.values_mut() {
                 for conflict in join_equal_times(samples) {
                     let earlier = self.place(conflict.earlier);
-                    let problem = format!(
-                        "{} has another usage at the same time, in line {} of {}; --lenient keeps the earlier row",
-                        quoted(self.subjects.name(subject)),
-                        earlier.line,
-                        earlier.file
-                    );
+                    let problem = problem!("{subject:?} has another usage at the same time, in line {earlier_line} of {earlier_file}; {--lenient=true} keeps the earlier row", subject = self.subjects.name(subject), earlier_line = earlier.line, earlier_file = earlier.file);
                     examiner.skip_if_lenient::<()>(Err(self
                         .place(conflict.later)
                         .field("time", problem)))?;
@@ -178,7 +176,7 @@ impl Reading<'_> {
                 quoted(self.subjects.example()),
                 examiner.why_no_rows()
             );
-            return Err(TraceError::Unreadable { file: name.to_owned(), problem });
+            return Err(TraceError::Unreadable { file: name.to_owned(), problem: problem.into() });
         }
 
         self.refuse_rows_within_services(&measured)?;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use cell::queue::QueueSettings;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, value_parser};
@@ -13,6 +13,7 @@ use fauxmaster::run::values::TimeArg;
 use fauxmaster::run::{Run, RunConfig};
 use scheduler::Policy;
 use scheduler::queue::DISCIPLINES;
+use warnings::problem;
 
 /// The value of `--queue` for a cell without a discipline.
 pub(super) const NO_DISCIPLINE: &str = "policy";
@@ -120,7 +121,10 @@ impl FidelityArgs {
     /// Returns the replay that reads the trace, with the settings of the queue on its clock.
     pub(super) fn of_trace(&self, reading: WindowArgs) -> anyhow::Result<Run> {
         let config = RunConfig {
-            trace: self.trace.clone().context("--trace is missing")?,
+            trace: self
+                .trace
+                .clone()
+                .ok_or_else(|| problem!(MissingOption, "{--trace} is missing"))?,
             reading,
             lenient: self.lenient,
             rules: Some(RulesName::Master6),
@@ -139,7 +143,10 @@ impl FidelityArgs {
 
     /// Returns the replay that predicts, without a policy and a queue.
     pub(super) fn of_prediction(&self) -> anyhow::Result<Run> {
-        ensure!(self.grace_period.0 <= Duration::from_secs(5), "--grace-period is at most 5s");
+        ensure!(
+            self.grace_period.0 <= Duration::from_secs(5),
+            problem!(BadValue, "{--grace-period} is at most 5s")
+        );
         let config = RunConfig {
             rules: Some(RulesName::Master6),
             accounting: Some(fauxmaster::args::AccountingName::Limits),
@@ -168,8 +175,12 @@ impl FidelityArgs {
             let is_served = is_served(policy);
             ensure!(
                 is_served || Policy::by_name(policy).is_ok_and(|it| !it.is_own()),
-                "--policies: a live cell has no policy {policy:?}; `fauxmaster policies` lists its own, and the \
-                 `experiments` of the Python package takes FILE.py:NAME"
+                problem!(
+                    BadValue,
+                    "{--policies}: a live cell has no policy {policy:#?}; `fauxmaster policies` lists its own, and the \
+                 `experiments` of the Python package takes FILE.py:NAME",
+                    policy
+                )
             );
             for discipline in &disciplines {
                 let mut queue = queue.clone();

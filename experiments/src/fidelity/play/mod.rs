@@ -22,6 +22,7 @@ use fauxmaster::run::Run;
 use scheduler::Policy;
 use traces::TraceError;
 use traces::history::History;
+use warnings::problem;
 
 pub use self::args::FidelityArgs;
 use self::args::Variant;
@@ -79,7 +80,10 @@ pub fn fidelity(
     if variants.iter().any(|it| it.queue.discipline.as_deref() == Some("slurm")) {
         ensure!(
             history.log.slurm.is_none(),
-            "--queue slurm: a live cell has Slurm's defaults, and not the trace's settings"
+            problem!(
+                UnfitTrace,
+                "{--queue=slurm}: a live cell has Slurm's defaults, and not the trace's settings"
+            )
         );
         workload.notes.push("slurm backfills at its usual interval in real time".to_owned());
     }
@@ -104,7 +108,7 @@ pub fn fidelity(
     let lengths_s: Vec<f64> = report.rows.iter().map(Row::predicted_length_s).collect();
     ensure!(
         lengths_s.iter().all(|&it| it <= RUN_S_MAX),
-        "a run would take more than a day: raise --speed-up"
+        problem!(TooLarge, "a run would take more than a day: raise {--speed-up}")
     );
     workload.notes.iter().for_each(|it| host.note(it));
     let total = variants.len() * usize::from(args.runs);

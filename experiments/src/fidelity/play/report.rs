@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use cell::queue::QueueSettings;
 use serde::Serialize;
+use warnings::problem;
 
 use super::args::Variant;
 use super::outcome::{COMPLETION, JobOutcome, MAKESPAN, METRICS, Outcome};
@@ -139,8 +140,12 @@ pub(super) fn check_folder(out: &Path) -> anyhow::Result<()> {
     let is_empty = || out.read_dir().is_ok_and(|mut it| it.next().is_none());
     ensure!(
         !out.exists() || is_empty() || out.join(PREDICTION).is_file(),
-        "--out: `{}` is no empty folder, and has no {PREDICTION}; choose another",
-        out.display()
+        problem!(
+            BadValue,
+            "{--out}: `{out}` is no empty folder, and has no {prediction}; choose another",
+            out,
+            prediction = PREDICTION
+        )
     );
     Ok(())
 }

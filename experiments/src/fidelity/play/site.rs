@@ -10,9 +10,11 @@ use cell::live::State;
 use cell::queue::QueueSettings;
 use cell::spec::MachineSpec;
 use cell::{Bytes, Host, MilliCpu, Priority, TaskState};
+use fauxmaster::problems::OfOption;
 use fauxmaster::run::Run;
 use serde_json::json;
 use traces::google_2019::settings::ExportSettings;
+use warnings::problem;
 
 use super::args::Variant;
 use super::workload::{Workload, real_ms};
@@ -48,9 +50,9 @@ pub(super) struct Cell {
 impl Site {
     pub(super) fn of(args: &FidelityArgs) -> anyhow::Result<Self> {
         let Some(cell) = &args.cell else { return Ok(Self::Local { port: args.port }) };
-        ensure!(!cell.is_empty(), "--cell has no address");
+        ensure!(!cell.is_empty(), problem!(BadValue, "{--cell} has no address"));
         let borgcfg = Borgcfg::find(cell, args.user.as_deref())?;
-        Ok(Self::Given { state: Box::new(borgcfg.state().context("--cell")?), borgcfg })
+        Ok(Self::Given { state: Box::new(borgcfg.state().of_option("cell")?), borgcfg })
     }
 
     /// Returns the machines of the user's cell as values of `--cluster`.
@@ -88,8 +90,13 @@ impl Site {
             let count = workload.machines.len();
             ensure!(
                 count <= LOCAL_MACHINE_COUNT_MAX,
-                "the trace has {count} machines, and a local cell at most {LOCAL_MACHINE_COUNT_MAX}: name fewer with \
-                 --cluster or part:MACHINES:TRACE, or play on your own with --cell"
+                problem!(
+                    TooLarge,
+                    "the trace has {count} machines, and a local cell at most {local_machine_count_max}: name fewer with \
+                 {--cluster} or part:MACHINES:TRACE, or play on your own with {--cell}",
+                    count,
+                    local_machine_count_max = LOCAL_MACHINE_COUNT_MAX
+                )
             );
             return Ok(());
         };
@@ -110,15 +117,21 @@ impl Site {
             *limit = limit.or(limits.into_iter().filter(|&it| it > 0).min());
             ensure!(
                 limits[1] == 0 || *limit <= Some(limits[1]),
-                "a time limit is above the cell's time_limit_max_seconds={}: raise --speed-up",
-                limits[1]
+                problem!(
+                    BadValue,
+                    "a time limit is above the cell's time_limit_max_seconds={limit_s}: raise {--speed-up}",
+                    limit_s = limits[1]
+                )
             );
         }
         let hold_ms = state.settings().reservation_hold_ms;
         ensure!(
             workload.jobs.iter().flat_map(|it| &it.runs_ms).all(|&ms| ms <= hold_ms),
-            "the cell reclaims the room of a task that has slept for {} s, which no replay of it would: raise --speed-up",
-            hold_ms / 1000
+            problem!(
+                BadValue,
+                "the cell reclaims the room of a task that has slept for {hold_s} s, which no replay of it would: raise {--speed-up}",
+                hold_s = hold_ms / 1000
+            )
         );
         workload.notes.push(format!(
             "the machines are the cell's, less what {} of others hold; all jobs are of one user, and their priorities count from 0",

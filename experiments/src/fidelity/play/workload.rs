@@ -8,6 +8,7 @@ use cell::spec::{JobSpec, MachineSpec};
 use cell::{JobId, MachineId, MilliCpu, Resources};
 use traces::events::original_job;
 use traces::history::{History, TaskNumber, What};
+use warnings::problem;
 
 use super::{FidelityArgs, specs};
 use crate::number::counted;
@@ -73,10 +74,14 @@ impl Workload {
         ensure!(!spans.is_empty(), "{}: no task runs in it", history.source);
         ensure!(
             spans.len() <= TASK_COUNT_MAX,
-            "{}: it has {} tasks, and at most {TASK_COUNT_MAX} can be played: take a window with --from and --for, or \
+            problem!(
+                TooLarge,
+                "{source}: it has {task_count} tasks, and at most {task_count_max} can be played: take a window with {--from} and {--for}, or \
              part:MACHINES:TRACE",
-            history.source,
-            spans.len()
+                source = history.source,
+                task_count = spans.len(),
+                task_count_max = TASK_COUNT_MAX
+            )
         );
         let length_us =
             spans.iter().map(|it| it.ends_us).max().unwrap_or(0) - spans[0].submitted_us;

@@ -4,8 +4,10 @@ use anyhow::{Context, bail, ensure};
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::measure::Measured;
 use fauxmaster::metrics::distinct;
+use fauxmaster::problems::OfOption;
 use replay::Options;
 use serde::{Deserialize, Serialize};
+use warnings::problem;
 
 use super::method::Question;
 use super::suite::{OF_SCHEDULERS, Suite};
@@ -57,9 +59,17 @@ pub(super) fn parse_options(text: &str) -> anyhow::Result<Map> {
             None => (option, true.into()),
         };
         if !OF_SCHEDULERS.contains(&name) {
-            bail!("a policy cannot have --{name}, but only --{}", OF_SCHEDULERS.join(", --"));
+            bail!(problem!(
+                UnknownOption,
+                "a policy cannot have --{name}, but only --{known}",
+                name,
+                known = OF_SCHEDULERS.join(", --")
+            ));
         }
-        ensure!(options.insert(name.to_owned(), value).is_none(), "--{name} is given twice");
+        ensure!(
+            options.insert(name.to_owned(), value).is_none(),
+            problem!(BadValue, "--{name} is given twice", name)
+        );
     }
     Ok(options)
 }
@@ -133,14 +143,20 @@ pub(super) fn all(
     host: &dyn Host,
 ) -> anyhow::Result<Vec<Entrant>> {
     let names = args.policies_of(suite);
-    ensure!(distinct(names).len() == names.len(), "--policies names a policy twice");
-    let named = names.iter().map(|name| Entrant::named(name, host).context("--policies"));
-    let mut all = named.collect::<anyhow::Result<Vec<_>>>()?;
+    ensure!(
+        distinct(names).len() == names.len(),
+        problem!(BadValue, "{--policies} names a policy twice")
+    );
+    let named = names.iter().map(|name| Entrant::named(name, host).of_option("policies"));
+    let mut all = named.collect::<Result<Vec<_>, _>>()?;
 
     let scores: Vec<Entrant> = all.iter().filter(|entrant| entrant.is_score).cloned().collect();
     ensure!(
         !scores.is_empty() || questions == [Question::Priorities],
-        "--policies needs a policy that only chooses machines, to measure distances from"
+        problem!(
+            MissingOption,
+            "{--policies} needs a policy that only chooses machines, to measure distances from"
+        )
     );
     for (stages, options) in suite.schedulers.iter().filter(|_| !args.scores_only) {
         let with_stages = |score: &Entrant| {

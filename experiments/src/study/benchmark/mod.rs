@@ -24,6 +24,7 @@ use anyhow::ensure;
 use fauxmaster::metrics::distinct;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use warnings::problem;
 
 use self::entrants::Entrant;
 use self::method::{Method, Role};
@@ -191,7 +192,12 @@ pub fn benchmark(
     let suite = Suite::read(wanted.suite.as_deref())?;
     let known = || suite.cases.iter().map(|it| it.0.as_str());
     if let Some(name) = wanted.cases.iter().find(|name| known().all(|it| it != *name)) {
-        anyhow::bail!("--cases: the suite has no case `{name}`; {}", hint(name, known()));
+        anyhow::bail!(problem!(
+            BadValue,
+            "{--cases}: the suite has no case `{name}`; {hint}",
+            hint = hint(name, known()),
+            name
+        ));
     }
     let names = wanted.policies_of(&suite).iter();
     let policies: Vec<String> = names.map(|name| entrants::split(name).0.to_owned()).collect();
@@ -227,7 +233,10 @@ pub fn benchmark(
     let mut sources = Vec::new();
     for (name, written) in wanted_cases() {
         if args.quick && written.quick.is_none() {
-            ensure!(wanted.cases.is_empty(), "--cases: `{name}` has no quick version");
+            ensure!(
+                wanted.cases.is_empty(),
+                problem!(BadValue, "{--cases}: `{name}` has no quick version", name)
+            );
             plan.printing.cases_without_quick_version.push(name.clone());
             continue;
         }

@@ -10,6 +10,7 @@ use jobfile::Lines;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
+use warnings::problem;
 
 use super::method::{Method, Part, Question, Recovery, Role};
 use super::report::{SAFETY_MEASURES, priority_metrics};
@@ -287,9 +288,8 @@ impl Suite {
     /// Reads a file, or else the built-in suite.
     pub(super) fn read(path: Option<&Path>) -> anyhow::Result<Self> {
         let (file, text) = match path {
-            Some(path) if !stored::names_built_in_suite(path)? => {
-                jobfile::read_text(path).map_err(|problem| anyhow::anyhow!("--suite: {problem}"))?
-            }
+            Some(path) if !stored::names_built_in_suite(path)? => jobfile::read_text(path)
+                .map_err(|reason| problem!(Unreadable, "{--suite}: {reason}", reason))?,
             _ => ("suite.yaml".to_owned(), BUILT_IN.to_owned()),
         };
         let expected = "a suite, which begins like `title: My cases`";
@@ -380,12 +380,15 @@ impl Suite {
             options.find(|it| !OF_SCHEDULERS.contains(&&*it.1.replace('_', "-")))
         {
             let problem = format!("a scheduler sets only {}", OF_SCHEDULERS.join(", "));
-            return Some(Mistake { field: format!("schedulers.{name}.{option}"), problem });
+            return Some(Mistake {
+                field: format!("schedulers.{name}.{option}"),
+                problem: problem.into(),
+            });
         }
         let names = || PUBLIC_TRACES.iter().map(|it| it.name).chain(["seed", "factor"]);
         self.cases.iter().find_map(|(name, case)| {
             let wrong = |field: &str, problem: &str| {
-                Some(Mistake { field: format!("cases.{name}{field}"), problem: problem.to_owned() })
+                Some(Mistake { field: format!("cases.{name}{field}"), problem: problem.into() })
             };
             // It becomes the name of a folder.
             if name.is_empty()

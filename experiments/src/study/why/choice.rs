@@ -3,6 +3,7 @@
 use anyhow::{Context, ensure};
 use fauxmaster::metrics::distinct;
 use scheduler::Policy;
+use warnings::problem;
 
 use super::WhyArgs;
 use super::ranking::{Contender, MACHINES, Ranking, Sample, can_be_shown};
@@ -103,8 +104,13 @@ impl<'p> Pairing<'p> {
             let seeds: Vec<String> =
                 pairs.iter().map(|[own, _]| own.sample.seed.to_string()).collect();
             let found = pairs.iter().find(|[own, _]| own.sample.seed == seed);
-            found.with_context(|| {
-                format!("--seed: the case has no seed {seed}, but {}", seeds.join(", "))
+            found.ok_or_else(|| {
+                problem!(
+                    BadValue,
+                    "{--seed}: the case has no seed {seed}, but {seeds}",
+                    seeds = seeds.join(", "),
+                    seed
+                )
             })?
         } else {
             let mut agreeing: Vec<_> =
@@ -155,22 +161,34 @@ pub(super) fn wanted_duel<'p>(
     let mut rankings: Vec<&Ranking<'_>> = rankings.iter().collect();
     for part in &wanted.case {
         let known = distinct(rankings.iter().flat_map(|ranking| &ranking.case).map(String::as_str));
-        ensure!(!known.is_empty(), "--case: the study has only one case, so leave the option out");
+        ensure!(
+            !known.is_empty(),
+            problem!(UnfitTrace, "{--case}: the study has only one case, so leave the option out")
+        );
         rankings.retain(|ranking| ranking.case.iter().any(|own| is_same_case(own, part)));
         ensure!(
             !rankings.is_empty(),
-            "--case: there is no finished case `{part}`; {}",
-            hint(part, known)
+            problem!(
+                BadValue,
+                "{--case}: there is no finished case `{part}`; {hint}",
+                hint = hint(part, known),
+                part
+            )
         );
     }
     let contenders = || rankings.iter().flat_map(|ranking| &ranking.contenders);
-    for (option, name) in [("--policy", &wanted.policy), ("--against", &wanted.against)] {
+    for (option, name) in [("policy", &wanted.policy), ("against", &wanted.against)] {
         if let Some(name) = name {
             let known = distinct(contenders().map(|contender| contender.name.as_str()));
             ensure!(
                 contenders().any(|contender| contender.is_named(name)),
-                "{option}: `{name}` has no finished runs here; {}",
-                hint(name, known)
+                problem!(
+                    BadValue,
+                    "{option:--}: `{name}` has no finished runs here; {hint}",
+                    option,
+                    name,
+                    hint = hint(name, known)
+                )
             );
         }
     }
@@ -196,7 +214,7 @@ pub(super) fn wanted_duel<'p>(
         pairings.retain(|pairing| pairing.policy.is_custom(plan));
     }
     clearest(&pairings)
-        .context("no case has two policies whose runs have all finished, other than recorded schedules and runs with --transform")?
+        .ok_or_else(|| problem!(UnfitTrace, "no case has two policies whose runs have all finished, other than recorded schedules and runs with {--transform}"))?
         .duel(wanted)
 }
 

@@ -8,6 +8,7 @@ use fauxmaster::measure::names::Better;
 use fauxmaster::metrics::distinct;
 use replay::Scenario;
 use replay::metrics::METRICS;
+use warnings::problem;
 
 use super::WhyArgs;
 use crate::study::code::parameter_name;
@@ -146,15 +147,22 @@ pub(super) fn all<'p>(
 
     ensure!(
         wanted.factor.is_none() && !wanted.higher_is_better,
-        "--factor and --higher-is-better apply to a study, not to a benchmark"
+        problem!(
+            Conflict,
+            "{--factor} and {--higher-is-better} apply to a study, not to a benchmark"
+        )
     );
     let mut rankings = benchmark.rankings(&plan.studies, records);
     if let Some(metric) = &wanted.metric {
         let known = distinct(rankings.iter().map(|ranking| ranking.metric.as_str()));
         ensure!(
             known.contains(&metric.as_str()),
-            "--metric: the benchmark does not rank by `{metric}`; {}",
-            hint(metric, known)
+            problem!(
+                BadValue,
+                "{--metric}: the benchmark does not rank by `{metric}`; {hint}",
+                hint = hint(metric, known),
+                metric
+            )
         );
         rankings.retain(|ranking| ranking.metric == *metric);
     }
@@ -226,11 +234,14 @@ fn compared_factor(study: &Planned, wanted: Option<&str>) -> anyhow::Result<usiz
         let found = varied
             .clone()
             .find(|&factor| name(factor).replace('_', "-") == wanted.replace('_', "-"));
-        return found.with_context(|| {
-            format!(
-                "--factor: the study does not vary `{wanted}`; {}",
-                hint(wanted, varied.map(name))
+        return found.ok_or_else(|| {
+            problem!(
+                BadValue,
+                "{--factor}: the study does not vary `{wanted}`; {hint}",
+                hint = hint(wanted, varied.map(name)),
+                wanted
             )
+            .into()
         });
     }
 
@@ -265,7 +276,11 @@ fn deciding_metric(results: &Results<'_>, wanted: &WhyArgs) -> anyhow::Result<De
     if let Some(metric) = wanted.metric.clone() {
         ensure!(
             results.has(&metric),
-            "--metric: no run has a number `{metric}`; `results.csv` names the metrics"
+            problem!(
+                BadValue,
+                "{--metric}: no run has a number `{metric}`; `results.csv` names the metrics",
+                metric
+            )
         );
         let higher_is_better = wanted.higher_is_better || is_higher_better(&metric);
         return Ok(Deciding { metric, higher_is_better, unexplained: None });
@@ -274,17 +289,21 @@ fn deciding_metric(results: &Results<'_>, wanted: &WhyArgs) -> anyhow::Result<De
     let own: Vec<String> =
         planned.named_metrics().into_iter().flat_map(|name| results.metrics_of(&name)).collect();
     if wanted.higher_is_better {
-        let metric = own
-            .into_iter()
-            .next()
-            .context("--higher-is-better needs --metric, because the study names no metric")?;
+        let metric = own.into_iter().next().ok_or_else(|| {
+            problem!(
+                MissingOption,
+                "{--higher-is-better} needs {--metric}, because the study names no metric"
+            )
+        })?;
         return Ok(Deciding { metric, higher_is_better: true, unexplained: None });
     }
     let usual = [MACHINES].into_iter().chain(planned.suited.iter().map(String::as_str));
     let mut usual = usual.chain(main_metrics(planned.study.run.command()).iter().copied());
     let metric = (own.iter().map(String::as_str).find(|metric| planned.better(metric).is_some()))
         .or_else(|| usual.find(|metric| measures_waiting(metric) && results.has(metric)))
-        .context("no run measures waiting: name another metric with --metric")?;
+        .ok_or_else(|| {
+            problem!(BadValue, "no run measures waiting: name another metric with {--metric}")
+        })?;
     Ok(Deciding {
         metric: metric.to_owned(),
         higher_is_better: is_higher_better(metric),

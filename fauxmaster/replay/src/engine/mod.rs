@@ -14,7 +14,7 @@ pub mod stretches;
 use std::ops::ControlFlow;
 
 use scheduler::PassOptions;
-use warnings::Warning;
+use warnings::{Problem, Warning, problem};
 
 use self::drain::Drain;
 use self::paused::Paused;
@@ -46,7 +46,7 @@ struct Engine<'a, 'w> {
     /// The commands that a controller should not have given. The cell stays valid, because the kernel has refused them.
     mistakes: Option<Refused>,
     /// Why the replay had to be stopped.
-    failure: Option<String>,
+    failure: Option<Problem>,
 }
 
 impl<'a, 'w> Engine<'a, 'w> {
@@ -184,7 +184,12 @@ impl<'a, 'w> Engine<'a, 'w> {
     fn must_stop(&mut self, item: Item) -> bool {
         if let Some(cause) = self.kernel.check_progress(item) {
             let now_s = seconds(self.kernel.now_us());
-            self.failure = Some(format!("the replay makes no progress at {now_s} s: {cause}"));
+            self.failure = Some(problem!(
+                Stuck,
+                "the replay makes no progress at {now_s} s: {cause}",
+                now_s,
+                cause
+            ));
         }
         self.failure.is_some() || self.kernel.violation().is_some()
     }
@@ -212,17 +217,17 @@ impl<'a, 'w> Engine<'a, 'w> {
             self.controllers.iter().flat_map(|controller| controller.warnings(&self.kernel));
         report.warnings.splice(..0, of_controllers);
 
-        let mut failure = self.kernel.violation().map(str::to_owned).or(self.failure);
+        let mut failure = self.kernel.violation().map(Problem::from).or(self.failure);
         if let Some(Refused { count, first, .. }) = self.mistakes {
             let warning = Warning::CommandsRefused { count, first_refusal: first };
             if self.kernel.setup().scenario.checks_invariants {
-                failure.get_or_insert(warning.to_string());
+                failure.get_or_insert(warning.to_string().into());
             } else {
                 report.warnings.push(warning);
             }
         }
         match failure {
-            Some(message) => Err(Failure::Stopped(message)),
+            Some(problem) => Err(Failure::Stopped(problem)),
             None => Ok(report),
         }
     }

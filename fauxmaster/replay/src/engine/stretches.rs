@@ -4,6 +4,7 @@
 use scheduler::PassOptions;
 use traces_model::history::History;
 use traces_model::history::pieces::LargeRequest;
+use warnings::Problem;
 
 use super::paused::Paused;
 use super::{End, Engine};
@@ -55,7 +56,7 @@ pub struct KnownStretch<'a> {
     /// Whether no later stretch has tasks that this one lacks, so that a drain may end in it.
     pub has_all_arrivals: bool,
     /// Why there is no next stretch. This is then the stretch before, and the replay ends where it is.
-    pub failure: Option<&'a str>,
+    pub failure: Option<&'a Problem>,
 }
 
 /// A whole history, with a pause after every `pause_every_us`.
@@ -181,7 +182,7 @@ impl<'s> Replay<'s> {
                 engine.kernel.inherit_watchdog(watchdog);
             }
 
-            engine.failure = failure.map(str::to_owned);
+            engine.failure = failure.cloned();
             let end = if failure.is_some() {
                 End::Replay
             } else {

@@ -48,6 +48,7 @@ use scheduler::{Session, Snapshot};
 use serde::{Deserialize, Serialize};
 use traces_model::history::{TaskNumber, What};
 use traces_model::sample::EventCounts;
+use warnings::Problem;
 
 use self::agenda::{Agenda, Entry, EventKind, ExpectedEvent, Item, Moment, Timer};
 use self::books::Books;
@@ -327,7 +328,7 @@ impl Kernel<'_, '_> {
     }
 
     /// Counts a step of the engine, and returns the cause if the replay makes no progress.
-    pub(crate) fn check_progress(&mut self, step: Item) -> Option<String> {
+    pub(crate) fn check_progress(&mut self, step: Item) -> Option<Problem> {
         if !self.watchdog.count_step() {
             return None;
         }

@@ -7,10 +7,10 @@ use cell::{Constraint, Host, JobId, Machine, Predicate, Strength, TaskId, TaskSt
 use traces_model::history::History;
 use traces_model::keys::original_job;
 use traces_model::speeds::WorkUnit;
-use warnings::Warning;
+use warnings::{Problem, Warning, problem};
 
 use super::classes::Classes;
-use super::{Place, Span, SpeedError, Speeds};
+use super::{Place, Span, Speeds};
 
 /// Most work of a job: a century.
 const WORK_US_MAX: f64 = 3.2e15;
@@ -24,7 +24,7 @@ impl Speeds {
     ///
     /// # Errors
     /// If the table says nothing about any job, or about one whose work is in steps.
-    pub fn apply(&self, history: &mut History) -> Result<Vec<Warning>, SpeedError> {
+    pub fn apply(&self, history: &mut History) -> Result<Vec<Warning>, Problem> {
         let classes = Classes::new(history, Some(self));
         let mut warnings = self.compare_names(history, &classes)?;
         warnings.extend(self.doubt_about_scale(history, &classes));
@@ -44,14 +44,14 @@ impl Speeds {
         &self,
         machine_type: &str,
         history: &mut History,
-    ) -> Result<(), SpeedError> {
+    ) -> Result<(), Problem> {
         if history.has_steps() {
-            return Err(SpeedError(
+            return Err(Problem::from(
                 "the work is in steps, so there are no recorded durations".to_owned(),
             ));
         }
         if self.rows.keys().all(|row| row.machine_type.as_deref() != Some(machine_type)) {
-            return Err(SpeedError(format!(
+            return Err(Problem::from(format!(
                 "no row of the table is for the type {machine_type:?}"
             )));
         }
@@ -83,7 +83,7 @@ impl Speeds {
             let speeds = [if was_spread { Span::Machines } else { Span::Machine }, Span::Machines]
                 .map(|span| self.alone(Place { kind, machine_type, size, span }));
             let speed = speeds.into_iter().find(|&speed| speed > 0.0).ok_or_else(|| {
-                SpeedError(format!(
+                Problem::from(format!(
                     "job {} of kind {kind:?} and size {size} has no speed on {machine_type:?}",
                     job.name
                 ))
@@ -123,11 +123,7 @@ impl Speeds {
         })
     }
 
-    fn compare_names(
-        &self,
-        history: &History,
-        classes: &Classes,
-    ) -> Result<Vec<Warning>, SpeedError> {
+    fn compare_names(&self, history: &History, classes: &Classes) -> Result<Vec<Warning>, Problem> {
         let kinds =
             (0..history.cell.jobs.len()).map(|it| classes.profile(JobId::from_index(it)).kind);
         let kinds: BTreeSet<&str> =
@@ -139,7 +135,7 @@ impl Speeds {
             .collect();
         if rows.is_empty() {
             let first = kinds.first().unwrap_or(&"");
-            return Err(SpeedError(format!(
+            return Err(Problem::from(format!(
                 "no row is for the kind of a job, such as {first:?}; a table of jobs has the column `kind`"
             )));
         }
@@ -148,9 +144,11 @@ impl Speeds {
         };
         let (known, unknown): (Vec<_>, Vec<_>) = classes.types.iter().partition(has_row);
         if let Some(first) = unknown.first().filter(|_| known.is_empty()) {
-            return Err(SpeedError(format!(
-                "no row is for the type of a machine, such as {first:?}; --cluster has type="
-            )));
+            return Err(problem!(
+                UnfitTrace,
+                "no row is for the type of a machine, such as {first:#?}; {--cluster} has type=",
+                first
+            ));
         }
         let plain: Vec<_> = kinds.iter().filter(|it| !self.knows(it)).collect();
         let warnings = [
@@ -188,7 +186,7 @@ impl Speeds {
     }
 
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is checked")]
-    fn convert_steps(&self, history: &mut History, classes: &Classes) -> Result<(), SpeedError> {
+    fn convert_steps(&self, history: &mut History, classes: &Classes) -> Result<(), Problem> {
         let (profiles, mut is_done) =
             (Arc::make_mut(&mut history.log.profiles), vec![false; history.acts.len()]);
         for ((id, job, _), life) in history.cell.tasks().zip(&history.lives) {
@@ -196,7 +194,7 @@ impl Speeds {
             let kind = classes.name(profile.kind);
             if profile.unit == WorkUnit::Steps {
                 if !self.knows(kind) {
-                    return Err(SpeedError(format!(
+                    return Err(Problem::from(format!(
                         "the work of job {} is in steps, but its kind {kind:?} has no speed",
                         job.name
                     )));
@@ -212,7 +210,7 @@ impl Speeds {
             {
                 let work_us = history.acts[at].work_us as f64 * 1e6 / f64::from_bits(bits);
                 if work_us > WORK_US_MAX {
-                    return Err(SpeedError(format!(
+                    return Err(Problem::from(format!(
                         "job {} would run for more than a century",
                         job.name
                     )));

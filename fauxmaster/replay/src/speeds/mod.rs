@@ -17,6 +17,7 @@ use std::fmt;
 
 use traces_model::history::History;
 pub use traces_model::speeds::{Row, Shared, Span};
+use warnings::Problem;
 
 use self::classes::Classes;
 
@@ -57,18 +58,6 @@ pub struct Place<'a> {
     pub span: Span,
 }
 
-/// Why a table cannot be made, or does not go with a history.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SpeedError(String);
-
-impl fmt::Display for SpeedError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for SpeedError {}
-
 impl Place<'_> {
     /// Returns the spans whose rows hold here, the best first: a gang in several racks is on several machines.
     fn spans(&self) -> Vec<Option<Span>> {
@@ -92,12 +81,12 @@ impl Speeds {
     ///
     /// # Errors
     /// If a number is out of range.
-    pub fn new(rows: BTreeMap<Row, f64>) -> Result<Self, SpeedError> {
+    pub fn new(rows: BTreeMap<Row, f64>) -> Result<Self, Problem> {
         for (row, &number) in &rows {
             let [kind, of_type] =
                 [&row.kind, &row.machine_type].map(|it| it.as_deref().unwrap_or("*"));
             traces_model::speeds::check(number).map_err(|it| {
-                SpeedError(format!("{number} for kind {kind:?} on type {of_type:?} {it}"))
+                Problem::from(format!("{number} for kind {kind:?} on type {of_type:?} {it}"))
             })?;
         }
         let kinds = rows
@@ -115,7 +104,7 @@ impl Speeds {
     pub fn of_function(
         history: &History,
         mut speed: impl FnMut(Place<'_>) -> f64,
-    ) -> Result<Self, SpeedError> {
+    ) -> Result<Self, Problem> {
         Self::new(Classes::new(history, None).places().map(|it| (it.row(), speed(it))).collect())
     }
 

@@ -28,6 +28,7 @@ use scheduler::kube::profile::Backoff;
 use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
 use traces::input::{input_path, note_input};
+use warnings::problem;
 
 use fault::{Fault, Read, check_distinct, each, in_range};
 
@@ -95,7 +96,11 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
             Policy::by_name(name).or_else(|unknown| bin_packing_policy(name).ok_or(unknown));
         anyhow::ensure!(
             policy.is_ok() || scheduler::queue::DISCIPLINES.iter().all(|it| it.name != name),
-            "{name} is a queue discipline, and no placement policy: write --queue {name}"
+            problem!(
+                BadValue,
+                "{name} is a queue discipline, and no placement policy: write {--queue=<name>}",
+                name
+            )
         );
         anyhow::ensure!(
             policy.is_ok() || !name.contains(','),

@@ -17,6 +17,7 @@ use cell::{Cell, JobKind};
 use scheduler::Policy;
 use scheduler::kube::external::{Changes, Decision, External};
 use scheduler::kube::{Cluster, Release};
+use warnings::problem;
 
 use self::record::{Playback, Record};
 use crate::args::PolicyArgs;
@@ -113,7 +114,11 @@ impl RealScheduler {
         }
         ensure!(
             sample.is_none(),
-            "--sample: {name} samples by the percentageOfNodesToScore of its configuration"
+            problem!(
+                Conflict,
+                "{--sample}: {name} samples by the percentageOfNodesToScore of its configuration",
+                name
+            )
         );
         if let Some(path) = name.strip_prefix(RECORD) {
             let text = user_files::read_to_string(path)

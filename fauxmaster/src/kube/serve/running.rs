@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use kube_extender::{Decision, Extender, Options, Outcome, Plan, Report};
 use terminal::{counted, grouped};
+use warnings::problem;
 
 use super::ServeArgs;
 use crate::kube::config::policy_by_name;
@@ -80,7 +81,7 @@ pub fn serve(
 fn options_of(args: &ServeArgs, mut custom: Option<Recoverable>) -> anyhow::Result<Options> {
     ensure!(
         (Duration::from_millis(10)..=Duration::from_secs(600)).contains(&args.patience.0),
-        "--patience is from 10ms to 10m"
+        problem!(BadValue, "{--patience} is from 10ms to 10m")
     );
     if let Some(name) =
         args.policy.as_ref().filter(|name| custom.is_none() && policy_files::is_named(name))

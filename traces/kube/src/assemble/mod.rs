@@ -70,7 +70,7 @@ pub(super) fn entry(place: &Place, line: u64, identity: &Identity, fault: &Fault
         line,
         entry: traces_model::error::one_line(&format!("{} {name}", identity.kind.name())),
         field: fault.field(),
-        problem: fault.problem.clone(),
+        problem: fault.problem.clone().into(),
     }
 }
 

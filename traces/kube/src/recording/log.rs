@@ -95,7 +95,7 @@ impl Log {
             file: place.file.to_string(),
             line: place.line,
             field: field.to_owned(),
-            problem: problem.to_owned(),
+            problem: problem.into(),
         };
         let is_first = self.origin_us.is_none();
         let time_us =
@@ -218,7 +218,7 @@ impl Log {
                     line: place.line,
                     entry: kind_name.to_owned(),
                     field: fault.field(),
-                    problem: fault.problem,
+                    problem: fault.problem.into(),
                 }
             })?;
         if !self.has_marks && !self.is_listed {

@@ -91,7 +91,7 @@ pub fn history(text: RecordingText<'_>, examiner: &mut Examiner) -> Result<Histo
             examiner.skip_if_lenient::<()>(Err(TraceError::BrokenOff {
                 file: text.file.to_string(),
                 line: place.line,
-                problem,
+                problem: problem.into(),
             }))?;
         }
     }
@@ -105,7 +105,7 @@ pub fn history(text: RecordingText<'_>, examiner: &mut Examiner) -> Result<Histo
 
     log.finish(examiner).map_err(|problem| TraceError::BadSource {
         given: given.clone(),
-        problem: problem.to_owned(),
+        problem: problem.into(),
     })?;
     pinned::pin_unmodelled_pods(&mut log, examiner);
     let history = build::history(&log, &text.file, examiner)?;

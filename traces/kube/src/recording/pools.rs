@@ -12,7 +12,7 @@ use cell::{Host, Machine, MachineId, TaskState};
 use traces_model::catalogue::{self, Listed};
 use traces_model::history::daemons::{Daemon, rename};
 use traces_model::history::{History, What};
-use warnings::Note;
+use warnings::{Note, Problem, problem};
 
 use super::{NEVER, nodes};
 use crate::node::machine;
@@ -347,7 +347,7 @@ impl Pools<'_> {
 ///
 /// # Errors
 /// If a worker is of none of the types.
-pub fn price_nodes(types: &[Listed], history: &mut History) -> Result<(), String> {
+pub fn price_nodes(types: &[Listed], history: &mut History) -> Result<(), Problem> {
     let Some(kube) = &history.cell.kube else { return Ok(()) };
     let type_by_name: BTreeMap<_, _> =
         kube.nodes.iter().filter_map(|node| Some((&node.name, type_of(node)?))).collect();
@@ -358,10 +358,11 @@ pub fn price_nodes(types: &[Listed], history: &mut History) -> Result<(), String
             if is_control_plane(node) {
                 continue;
             }
-            return Err(format!(
-                "--catalogue has no row for node {}, whose instance type is {}",
-                node.name,
-                name.unwrap_or("not stated")
+            return Err(problem!(
+                UnfitTrace,
+                "{--catalogue} has no row for node {node}, whose instance type is {instance_type}",
+                node = node.name,
+                instance_type = name.unwrap_or("not stated")
             ));
         };
         let mut terms = listed.machine.terms();

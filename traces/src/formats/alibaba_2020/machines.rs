@@ -5,6 +5,7 @@ use std::path::Path;
 
 use cell::{Bytes, Capacity, Machine, MilliCpu};
 use traces_model::error::{TraceError, quoted};
+use warnings::problem;
 
 use super::table::{self, GB, Table};
 use crate::format::Reader;
@@ -18,7 +19,7 @@ const MACHINES: Table = Table {
 pub(super) fn read(reader: &mut Reader<'_>, folder: &Path) -> Result<Vec<Machine>, TraceError> {
     let Some(file) = MACHINES.read(reader, folder)? else {
         return Err(reader.source.error(
-            "the folder has no pai_machine_spec.tar.gz: add it, or state machines, as in --cluster 16:cpu=96,ram=512Gi,gpu=8",
+            problem!(NoMachines, "the folder has no pai_machine_spec.tar.gz: add it, or state machines, as in {--cluster=16:cpu=96,ram=512Gi,gpu=8}"),
         ));
     };
     let mut records = MACHINES.open(&file)?;

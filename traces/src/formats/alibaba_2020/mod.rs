@@ -19,6 +19,7 @@ mod tests;
 
 use traces_model::error::TraceError;
 use traces_model::history::History;
+use warnings::problem;
 
 use self::recorded::Recorded;
 use crate::format::{Format, Reader};
@@ -63,7 +64,10 @@ fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
 fn ignores_gpu_types(source: &Source) -> Result<bool, TraceError> {
     let columns = &source.reading.columns;
     if columns.iter().any(|choice| choice != "gpu-type=-") {
-        return Err(source.error("its columns are fixed, so --columns takes only gpu-type=-"));
+        return Err(source.error(problem!(
+            UnfitTrace,
+            "its columns are fixed, so {--columns} takes only gpu-type=-"
+        )));
     }
     Ok(!columns.is_empty())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use cell::{Capacity, Machine};
 use traces_tables::rows::rounded;
+use warnings::{Problem, problem};
 
 use super::vm_types::{Demand, VmTypes};
 
@@ -31,18 +32,21 @@ pub(super) type Requests = BTreeMap<i64, Option<Request>>;
 
 impl Host {
     /// Returns what the machines have in common; `None` if there are none, or their type is no number.
-    pub(super) fn of(machines: &[Machine]) -> Result<Option<Self>, &'static str> {
+    pub(super) fn of(machines: &[Machine]) -> Result<Option<Self>, Problem> {
         let Some(first) = machines.first() else { return Ok(None) };
         let is_alike = |machine: &Machine| {
             machine.capacity == first.capacity && machine.machine_type() == first.machine_type()
         };
         if !machines.iter().all(is_alike) {
             return Err(
-                "a VM has another demand on each machine type, so all machines need the same type and size",
+                "a VM has another demand on each machine type, so all machines need the same type and size".into(),
             );
         }
         if first.capacity.cpu.0 == 0 || first.capacity.ram.0 == 0 {
-            return Err("its demands are fractions of a machine, so --cluster needs cpu= and ram=");
+            return Err(problem!(
+                BadValue,
+                "its demands are fractions of a machine, so {--cluster} needs cpu= and ram="
+            ));
         }
         let machine_type = first.machine_type().parse().ok();
         Ok(machine_type.map(|machine_type| Self { machine_type, capacity: first.capacity.clone() }))

@@ -23,6 +23,7 @@ use std::cmp::Reverse;
 
 use traces_model::error::TraceError;
 use traces_model::history::History;
+use warnings::{Problem, problem};
 
 use self::host::Host;
 use self::tables::Tables;
@@ -81,7 +82,7 @@ fn advice_about_types(
     reader: &mut Reader<'_>,
     tables: &Tables,
     vm_types: &VmTypes,
-) -> Result<String, TraceError> {
+) -> Result<Problem, TraceError> {
     struct Choice {
         machine_type: i64,
         vm_count: u64,
@@ -95,15 +96,16 @@ fn advice_about_types(
     }
     choices.sort_by_key(|choice| Reverse(choice.vm_count));
 
-    let Some(best) = choices.first() else { return Ok("its table vmType has no rows".to_owned()) };
+    let Some(best) = choices.first() else { return Ok("its table vmType has no rows".into()) };
     let listed = choices.iter().take(LISTED_TYPE_COUNT);
     let listed =
         listed.map(|choice| format!("type {} runs {}", choice.machine_type, choice.vm_count));
-    Ok(format!(
+    Ok(problem!(
+        NoMachines,
         "its demands are fractions of a machine type, so state machines of any size with a machineId of the table vmType, \
-         as in --cluster 1000:cpu=100,ram=1Ti,disk=4Ti,type={}; of its {} VMs, {}",
-        best.machine_type,
-        counts.values().sum::<u64>(),
-        listed.collect::<Vec<_>>().join(", ")
+         as in {--cluster=1000:cpu=100,ram=1Ti,disk=4Ti,type=<machine_type>}; of its {vm_count} VMs, {types}",
+        machine_type = best.machine_type,
+        vm_count = counts.values().sum::<u64>(),
+        types = listed.collect::<Vec<_>>().join(", ")
     ))
 }

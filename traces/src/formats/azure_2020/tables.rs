@@ -60,7 +60,7 @@ impl Tables {
     fn of_database(_path: &Path, file: &InputFile, _bytes: &[u8]) -> Result<Self, TraceError> {
         let problem = "this build has no SQLite: `make build` and Cargo's `--features sqlite` make one that has; or export \
             the tables with their headers as vm.csv and vmType.csv, and name their folder";
-        Err(TraceError::Unreadable { file: file.label.to_string(), problem: problem.to_owned() })
+        Err(TraceError::Unreadable { file: file.label.to_string(), problem: problem.into() })
     }
 
     /// Calls `read` with the table `vm` or `vmType`.

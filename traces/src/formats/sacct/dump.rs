@@ -126,7 +126,7 @@ pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
         let problem = "its delimiter, the comma, also occurs within TRES: run sacct with --parsable2 and without --delimiter";
         return Err(TraceError::Unreadable {
             file: file.label.to_string(),
-            problem: problem.to_owned(),
+            problem: problem.into(),
         });
     }
     let mut dump = Dump {
@@ -162,7 +162,7 @@ pub(super) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
 
 impl Dump<'_> {
     fn unreadable(&self, problem: String) -> TraceError {
-        TraceError::Unreadable { file: self.file.label.to_string(), problem }
+        TraceError::Unreadable { file: self.file.label.to_string(), problem: problem.into() }
     }
 
     /// Returns the next line that is not blank. The last line of a damaged file may be incomplete.
@@ -465,7 +465,7 @@ impl Rows for Dump<'_> {
                 return Some(Err(TraceError::BrokenOff {
                     file: label.to_string(),
                     line: self.last_line.max(1),
-                    problem,
+                    problem: problem.into(),
                 }));
             };
             self.line = self.last_line;
@@ -478,7 +478,7 @@ impl Rows for Dump<'_> {
                 return Some(split.map_err(|problem| TraceError::Row {
                     file: label.to_string(),
                     line: self.line,
-                    problem,
+                    problem: problem.into(),
                 }));
             };
             self.headers.add(self.line, || "the header".to_owned());

@@ -113,7 +113,10 @@ pub(super) fn open(file: &InputFile) -> Result<Box<dyn Rows>, TraceError> {
             "sacct reported an error, so jobs may be missing: {}; empty the list `errors` to read the rest",
             quoted(&error.to_string())
         );
-        return Err(TraceError::Unreadable { file: file.label.to_string(), problem });
+        return Err(TraceError::Unreadable {
+            file: file.label.to_string(),
+            problem: problem.into(),
+        });
     }
     let row = |(line, job): (u64, Job)| {
         Ok(ConvertedRow {

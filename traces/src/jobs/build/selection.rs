@@ -6,7 +6,7 @@ use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::keys::small;
 use traces_model::submissions::{NEVER_STARTED, Run, Submissions};
-use warnings::Counted;
+use warnings::{Counted, problem};
 
 use super::resources::Has;
 use super::shapes::{Shapes, is_gang};
@@ -170,9 +170,9 @@ fn check_gpu_types(jobs: &Jobs, rooms: &Rooms) -> Result<(), TraceError> {
     else {
         return Ok(());
     };
-    let problem = format!(
-        "no machine has {}, and no job is left; to ignore the types, add --columns gpu-type=-",
-        quoted(&name)
+    let problem = problem!(
+        "no machine has {name:?}, and no job is left; to ignore the types, add {--columns=gpu-type=-}",
+        name
     );
     Err(jobs.place(&job).field("gpu-type", problem))
 }

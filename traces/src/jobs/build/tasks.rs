@@ -11,6 +11,7 @@ use traces_model::keys::small;
 use traces_model::scale::priority_of;
 use traces_model::submissions::{Run, Submission, Submissions, job_of_alike, push_folded};
 use traces_model::usage::curves::TaskRange;
+use warnings::problem;
 
 use super::dependencies::Dependencies;
 use super::shapes::{Shapes, is_gang};
@@ -197,8 +198,9 @@ impl<'a> Maker<'a> {
             return Ok(());
         }
         if first.per_machine > 0 {
-            let problem =
-                "it cannot hold for independent tasks beside gangs: add --columns gang=false";
+            let problem = problem!(
+                "it cannot hold for independent tasks beside gangs: add {--columns=gang=false}"
+            );
             return Err(jobs.place(&first).field("per-machine", problem));
         }
         // Beside gangs, the scheduler takes every job for one. So independent tasks become a job each.

@@ -14,7 +14,7 @@ use traces_model::examiner::Examiner;
 use traces_model::history::{History, What};
 use traces_tables::input::{self, InputFile, InputHash};
 use traces_tables::mapped::TableOptions;
-use warnings::{MachineSource, Note};
+use warnings::{MachineSource, Note, Problem, problem};
 
 use crate::machines;
 use crate::machines::gigabytes::{self, Request};
@@ -89,14 +89,14 @@ impl Catalogue {
         &self,
         machines: &mut Vec<Machine>,
         form: MachineForm,
-    ) -> Result<Vec<Range<usize>>, String> {
+    ) -> Result<Vec<Range<usize>>, Problem> {
         let total = self.types.iter().map(row_count).fold(0, u64::saturating_add);
         machines.reserve(usize::try_from(total.min(machines::COUNT_MAX)).unwrap_or(0));
 
         let mut bare_rows = Vec::new();
         for listed in &self.types {
             let rows = add_type(listed, machines, form)
-                .map_err(|problem| format!("--catalogue {problem}"))?;
+                .map_err(|reason| problem!(BadValue, "{--catalogue} {reason}", reason))?;
             if !rows.is_empty() {
                 bare_rows.push(rows);
             }
@@ -109,7 +109,7 @@ impl Catalogue {
         &self,
         history: &mut History,
         form: MachineForm,
-    ) -> Result<(), String> {
+    ) -> Result<(), Problem> {
         let mut machines = Vec::new();
         history.log.bare_rows = self.add_to(&mut machines, form)?.into();
         set_machines(&mut history.cell, machines);

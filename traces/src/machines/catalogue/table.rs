@@ -100,7 +100,10 @@ pub(super) fn read(
         }
         if entries.all.len() > TYPE_COUNT_MAX {
             let problem = format!("it has more than {TYPE_COUNT_MAX} types");
-            return Err(TraceError::Unreadable { file: file.label.to_string(), problem });
+            return Err(TraceError::Unreadable {
+                file: file.label.to_string(),
+                problem: problem.into(),
+            });
         }
         Ok(())
     });

@@ -90,7 +90,10 @@ pub(crate) fn open(file: &InputFile) -> Result<Option<Box<dyn Rows + '_>>, Trace
         && ["\"Slurm\"", "\"slurm\""].iter().any(|key| text.contains(key))
     {
         let problem = format!("Slurm's nodes are not read from JSON: run `{COMMAND}`");
-        return Err(TraceError::Unreadable { file: file.label.to_string(), problem });
+        return Err(TraceError::Unreadable {
+            file: file.label.to_string(),
+            problem: problem.into(),
+        });
     }
     Ok(of_sinfo(file, &text))
 }
@@ -190,7 +193,11 @@ fn of_sinfo(file: &InputFile, text: &str) -> Option<Box<dyn Rows>> {
                     fields.len(),
                     all.len()
                 );
-                return Err(TraceError::Row { file: file.label.to_string(), line, problem });
+                return Err(TraceError::Row {
+                    file: file.label.to_string(),
+                    line,
+                    problem: problem.into(),
+                });
             }
             Ok(ConvertedRow {
                 line,
@@ -211,7 +218,7 @@ pub(crate) fn check_row(
         return Err(mapping.error(
             records,
             field,
-            &format!("stands for nodes of several sizes; run `{COMMAND}`"),
+            format!("stands for nodes of several sizes; run `{COMMAND}`"),
         ));
     }
     let mut remark = |kind, rows: Topic, field| {

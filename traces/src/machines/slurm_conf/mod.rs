@@ -211,7 +211,7 @@ impl Conf {
         let text = file.text()?;
         let unreadable = |problem: &str| TraceError::Unreadable {
             file: file.label.to_string(),
-            problem: problem.to_owned(),
+            problem: problem.into(),
         };
         if text.broken_off.is_some() {
             return Err(unreadable("it breaks off"));

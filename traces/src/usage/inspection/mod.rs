@@ -9,6 +9,7 @@ use traces_tables::input::InputFile;
 use traces_tables::mapped::units::Kind;
 use traces_tables::mapped::{Choice, Table, pasteable};
 use traces_tables::rows::plain;
+use warnings::{Problem, problem};
 
 use super::containers::ContainerLabels;
 use super::layout::{
@@ -123,9 +124,12 @@ impl Inspection<'_, '_> {
         // Without the time, any column could be taken for a subject.
         if !self.has(TIME) && !self.has(STEP) {
             let first = pasteable(&names[0]);
-            let advice =
-                format!("; if the first column has the times, add --columns usage.time={first}");
-            return Err(self.table.records.lacks("time", &advice));
+            let advice = problem!(
+                UnclearColumn,
+                "; if the first column has the times, add {--columns=usage.time=<first>}",
+                first
+            );
+            return Err(self.table.records.lacks("time", advice));
         }
 
         let is_of_subject = |&(column, name): &(usize, &String)| {
@@ -293,11 +297,14 @@ impl Inspection<'_, '_> {
                 "usage.time=COLUMN,usage.cpu=COLUMN:UNIT,usage.ram=COLUMN:UNIT",
             ),
         };
-        let problem = format!(
-            "the file has no header, so {columns}: say what they hold, as in --columns {example}; \
-             the units of CPU are {}, usage.step states the time between rows that have no times, and usage.id names \
+        let problem = problem!(
+            UnclearColumn,
+            "the file has no header, so {columns}: say what they hold, as in {--columns=<example>}; \
+             the units of CPU are {units}, usage.step states the time between rows that have no times, and usage.id names \
              a column of jobs",
-            self.table.mapping.unit_names(Kind::Devices)
+            units = self.table.mapping.unit_names(Kind::Devices),
+            columns,
+            example
         );
         TraceError::Row { file: self.file.label.to_string(), line: 1, problem }
     }
@@ -307,7 +314,9 @@ impl Inspection<'_, '_> {
         let unapplied =
             user.iter().enumerate().filter(|(_, choice)| !choice.applies_to(self.names()));
         unapplied
-            .map(|(position, choice)| (position, self.table.records.lacks(choice.column, "")))
+            .map(|(position, choice)| {
+                (position, self.table.records.lacks(choice.column, Problem::default()))
+            })
             .collect()
     }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use traces_model::doctor::ReadOptions;
-use traces_model::error::{TraceError, quoted};
+use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_tables::mapped::{listed, pasteable};
+use warnings::problem;
 
 use super::{Inspection, position_of};
 use crate::usage::layout::{MetricColumn, field_of};
@@ -113,13 +114,14 @@ impl Inspection<'_, '_> {
                 all.iter().filter(|metric| used_resource(metric) == Some(resource)).collect();
             let Some(&first) = own.first() else { continue };
             if own.len() > 1 {
-                let problem = format!(
-                    "the column {} has several metrics of {}, {}: to read only one, add --columns usage.where={}:{}",
-                    quoted(column),
-                    resource.name(),
-                    listed(own),
-                    pasteable(column),
-                    pasteable(first)
+                let problem = problem!(
+                    UnclearColumn,
+                    "the column {column:?} has several metrics of {resource}, {metrics}: to read only one, add {--columns=usage.where=<pasteable>:<first_metric>}",
+                    column,
+                    resource = resource.name(),
+                    metrics = listed(own),
+                    pasteable = pasteable(column),
+                    first_metric = pasteable(first)
                 );
                 return Err(TraceError::Unreadable { file: self.file.label.to_string(), problem });
             }
@@ -190,7 +192,10 @@ impl Inspection<'_, '_> {
                 "the rows of {} have different units: write each unit into its value",
                 resource.name()
             );
-            return Err(TraceError::Unreadable { file: self.file.label.to_string(), problem });
+            return Err(TraceError::Unreadable {
+                file: self.file.label.to_string(),
+                problem: problem.into(),
+            });
         }
         Ok(units.pop_first())
     }
@@ -204,15 +209,17 @@ impl Inspection<'_, '_> {
             return Ok(());
         }
         let problem = format!("the file has no usage, but only {}", listed(metrics));
-        Err(TraceError::Unreadable { file: self.file.label.to_string(), problem })
+        Err(TraceError::Unreadable { file: self.file.label.to_string(), problem: problem.into() })
     }
 
     pub(super) fn ask_for_resource(&self) -> TraceError {
         let units: String =
             self.table.missing_units().iter().flat_map(|part| [",", part]).collect();
-        let problem = format!(
+        let problem = problem!(
+            UnclearColumn,
             "nothing says whether its values are CPU or memory: put `cpu` or `memory` in the file's name, or add \
-             --columns usage.cpu=value{units} for CPU, and usage.ram=value{units} for memory"
+             {--columns=usage.cpu=value<units>} for CPU, and usage.ram=value{units} for memory",
+            units
         );
         TraceError::Unreadable { file: self.file.label.to_string(), problem }
     }

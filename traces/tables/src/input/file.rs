@@ -192,7 +192,7 @@ impl InputFile {
         if let Some(problem) = broken_off {
             let problem = format!("damaged, or ends early: {problem}");
             let line = line_at(&bytes, bytes.len());
-            return Err(TraceError::BrokenOff { file: file(), line, problem });
+            return Err(TraceError::BrokenOff { file: file(), line, problem: problem.into() });
         }
         let text = match bytes {
             Cow::Borrowed(bytes) => str::from_utf8(bytes)
@@ -202,7 +202,7 @@ impl InputFile {
                 .map(Cow::Owned)
                 .map_err(|error| line_at(error.as_bytes(), error.utf8_error().valid_up_to())),
         };
-        text.map_err(|line| TraceError::Row { file: file(), line, problem: "not UTF-8".to_owned() })
+        text.map_err(|line| TraceError::Row { file: file(), line, problem: "not UTF-8".into() })
     }
 
     fn refuse_foreign(&self, bytes: &[u8]) -> Result<(), TraceError> {
@@ -213,7 +213,7 @@ impl InputFile {
     fn is(&self, what: &str) -> TraceError {
         TraceError::Unreadable {
             file: self.label.to_string(),
-            problem: one_line(&format!("this is {what}")),
+            problem: one_line(&format!("this is {what}")).into(),
         }
     }
 

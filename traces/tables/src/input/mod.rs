@@ -39,7 +39,7 @@ pub fn unreadable(path: &Path, error: &std::io::Error) -> TraceError {
     } else {
         format!("cannot read: {error}")
     };
-    TraceError::Unreadable { file: label(path), problem }
+    TraceError::Unreadable { file: label(path), problem: problem.into() }
 }
 
 #[cfg(test)]

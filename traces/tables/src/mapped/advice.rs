@@ -6,7 +6,7 @@ use traces_model::doctor::ReadOptions;
 use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
 use traces_model::place::Place;
-use warnings::Note;
+use warnings::{Note, Problem, problem};
 
 use super::Table;
 use super::mapping::unknown_unit_in;
@@ -235,7 +235,11 @@ impl Table<'_> {
         let values: Vec<String> = surveys.iter().map(describe).collect();
         TraceError::Unreadable {
             file: self.records.file.label.to_string(),
-            problem: format!("`where` in --columns excludes all rows: {}", values.join("; ")),
+            problem: problem!(
+                BadValue,
+                "`where` in {--columns} excludes all rows: {values}",
+                values = values.join("; ")
+            ),
         }
     }
 
@@ -301,23 +305,31 @@ impl Table<'_> {
         conflicts: impl IntoIterator<Item = Conflict>,
         examiner: &mut Examiner,
     ) -> Result<(), TraceError> {
-        let error = |conflict: &Conflict, advice: &str| {
+        let error = |conflict: &Conflict, advice: Problem| {
             let place = Place { file: self.records.file.label.clone(), line: conflict.line };
             let column = self.mapping.column_name(&self.records, conflict.field);
             place.field(
                 column,
-                format!("{}, in line {}{advice}", conflict.problem, conflict.earlier_line),
+                problem!(
+                    "{reason}, in line {earlier_line}{advice}",
+                    reason = conflict.problem,
+                    earlier_line = conflict.earlier_line,
+                    advice
+                ),
             )
         };
         let mut conflicts = conflicts.into_iter().peekable();
         if let Some(first) = conflicts.peek()
             && let Some(advice) = self.advice_to_choose([first.earlier_line, first.line])
         {
-            return Err(error(first, &format!("; {advice}")));
+            return Err(error(first, problem!("; {advice}", advice = Problem::from(advice))));
         }
         conflicts.try_for_each(|conflict| {
             examiner
-                .skip_if_lenient::<()>(Err(error(&conflict, "; --lenient keeps the earlier row")))
+                .skip_if_lenient::<()>(Err(error(
+                    &conflict,
+                    problem!("; {--lenient=true} keeps the earlier row"),
+                )))
                 .map(drop)
         })
     }

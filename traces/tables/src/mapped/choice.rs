@@ -3,6 +3,7 @@
 use cell::Band;
 use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
+use warnings::{Problem, problem};
 
 use super::schema::Schema;
 use crate::rows::plain;
@@ -66,11 +67,13 @@ impl<'a> Choice<'a> {
     pub fn checked(
         parts: impl Iterator<Item = &'a str>,
         known: &[impl AsRef<str>],
-    ) -> Result<Vec<Self>, String> {
+    ) -> Result<Vec<Self>, Problem> {
         let known: Vec<&str> = known.iter().map(AsRef::as_ref).collect();
         let mut choices: Vec<Self> = Vec::new();
         for text in parts {
-            let wrong = |problem: &str| format!("--columns {text}: {problem}");
+            let wrong = |reason: &str| {
+                problem!(BadValue, "{--columns=<choice>}: {reason}", choice = text, reason)
+            };
             let choice = Self::parse(text).ok_or_else(|| wrong("write FIELD=COLUMN"))?;
             if !known.contains(&choice.field) {
                 let others = SIDE_TABLES.map(|prefix| format!("`{prefix}`")).join(", ");

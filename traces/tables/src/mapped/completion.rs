@@ -1,6 +1,7 @@
 //! The error for a table that lacks a field. It names all that is missing, with one `--columns` that supplies it.
 
 use traces_model::error::{TraceError, quoted};
+use warnings::{Problem, problem};
 
 use super::units::Kind;
 use super::{Choice, Opening, Table, pasteable};
@@ -30,15 +31,17 @@ impl Table<'_> {
     /// Returns the error for a missing field.
     pub fn lacks(&self, field: usize) -> TraceError {
         let schema = self.opening.schema;
-        let mut advice = format!("; {}", self.completion(field));
+        let mut advice =
+            problem!(UnclearColumn, "; {completion}", completion = self.completion(field));
         if let Some(sheet) = &self.sheet {
-            advice = format!(
-                " in the sheet {}{advice}, or choose a sheet with --columns {}sheet=NAME",
-                quoted(sheet),
-                schema.prefix
+            advice = problem!(
+                " in the sheet {sheet:?}{advice}, or choose a sheet with {--columns=<prefix>sheet=NAME}",
+                sheet,
+                prefix = schema.prefix,
+                advice
             );
         }
-        self.records.lacks(schema.fields[field].name, &advice)
+        self.records.lacks(schema.fields[field].name, advice)
     }
 
     /// Returns a part of `--columns` for each field whose values lack their unit.
@@ -48,7 +51,7 @@ impl Table<'_> {
         parts.iter().map(Part::written).collect()
     }
 
-    fn completion(&self, field: usize) -> String {
+    fn completion(&self, field: usize) -> Problem {
         let mut parts = self.parts_for_columns(field);
         let fields = self.opening.schema.fields;
         let others = parts.iter().filter(|part| part.field != field);
@@ -61,10 +64,14 @@ impl Table<'_> {
 
         let choices = parts.iter().map(Part::written).collect::<Vec<_>>().join(",");
         if problems.is_empty() {
-            let general = || format!("name it with --columns {choices}");
-            return self.advice_for(field).map_or_else(general, |note| note.to_string());
+            let general = || problem!(UnclearColumn, "name it with {--columns=<choices>}", choices);
+            return self.advice_for(field).map_or_else(general, Problem::from);
         }
-        format!("{}; check these guesses, and add --columns {choices}", problems.join("; "))
+        problem!(
+            "{reason}; check these guesses, and add {--columns=<choices>}",
+            reason = problems.join("; "),
+            choices
+        )
     }
 
     /// Returns a part for a field, for the other required fields that are missing, and for amounts that have a likely column.

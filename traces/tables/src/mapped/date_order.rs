@@ -6,15 +6,13 @@ use traces_model::doctor::ReadOptions;
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
+use warnings::Code;
 
 use super::units::DateOrder;
 
-/// Ends the error about a date that needs its order.
-pub(super) const NEEDS_ORDER: &str = "for day first, or :mdy for month first";
-
 /// Whether an error says that a date could have its day or its month first.
 pub fn needs_order(error: &TraceError) -> bool {
-    matches!(error, TraceError::Field { problem, .. } if problem.ends_with(NEEDS_ORDER))
+    matches!(error, TraceError::Field { problem, .. } if problem.code() == Code::AmbiguousDate)
 }
 
 /// Calls `read` without an order. If that fails on an ambiguous date, takes the order under which fewer rows are wrong: one day

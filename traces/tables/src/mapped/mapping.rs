@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use traces_model::error::TraceError;
+use warnings::{Problem, problem};
 
 pub(super) use self::doubts::Doubts;
 pub use self::doubts::unknown_unit_in;
@@ -188,15 +189,20 @@ impl Mapping {
     }
 
     /// Returns an error that begins with the field's value.
-    pub fn error(&self, records: &Records<'_>, field: usize, problem: &str) -> TraceError {
+    pub fn error(
+        &self,
+        records: &Records<'_>,
+        field: usize,
+        problem: impl Into<Problem>,
+    ) -> TraceError {
         let problem = match self.value(records, field) {
-            Value::Missing => problem.to_owned(),
+            Value::Missing => problem.into(),
             value @ (Value::Text(_)
             | Value::Int(_)
             | Value::Float(_)
             | Value::Instant(_)
             | Value::Duration(_)) => {
-                format!("{} {problem}", value.quoted())
+                problem!("{value} {problem}", value = value.quoted(), problem = problem.into())
             }
         };
         records.place().field(self.column_name(records, field), problem)

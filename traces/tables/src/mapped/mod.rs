@@ -26,7 +26,7 @@ pub use self::advice::{
 pub use self::choice::TableOptions;
 pub use self::choice::{Choice, SIDE_TABLES};
 pub use self::date_order::{needs_order, with_date_order};
-use warnings::{Counted, Note};
+use warnings::{Counted, Note, Problem, problem};
 
 use self::mapping::{Doubts, Mapping};
 pub use self::schema::{Field, KnownLayout, Schema, is_known, words};
@@ -132,12 +132,16 @@ impl<'a> Opening<'a> {
             return found.cloned().map(Some).ok_or_else(|| TraceError::Unreadable {
                 file: file.label.to_string(),
                 problem: match sheets.is_empty() {
-                    true => "--columns names a sheet, but this is no workbook".to_owned(),
+                    true => {
+                        problem!(BadValue, "{--columns} names a sheet, but this is no workbook")
+                            .to_owned()
+                    }
                     false => format!(
                         "there is no sheet {} among {}",
                         quoted(choice.column),
                         listed(&sheets)
-                    ),
+                    )
+                    .into(),
                 },
             });
         }
@@ -203,8 +207,9 @@ impl<'a> Opening<'a> {
             if self.skips_absent_columns && !choice.applies_to(records.rows.names()) {
                 continue;
             }
-            let column =
-                records.column(choice.column)?.ok_or_else(|| records.lacks(choice.column, ""))?;
+            let column = records
+                .column(choice.column)?
+                .ok_or_else(|| records.lacks(choice.column, Problem::default()))?;
             filters.push(Filter { column, value: choice.unit.unwrap_or_default() });
         }
         Ok(Table { records, mapping, opening: self, sheet, filters })

@@ -36,7 +36,7 @@ fn wrong(file: &InputFile, first_line: u64, error: &serde_json::Error) -> TraceE
     let text = error.to_string();
     let problem = text.rsplit_once(" at line ").map_or(&*text, |it| it.0);
     let problem = one_line(&format!("column {}: {problem}", error.column()));
-    TraceError::Row { file: file.label.to_string(), line, problem }
+    TraceError::Row { file: file.label.to_string(), line, problem: problem.into() }
 }
 
 impl<'a> Json<'a> {
@@ -61,7 +61,7 @@ impl<'a> Json<'a> {
             if names.is_empty() {
                 let problem = "no line is a JSON object: write JSON Lines, or an array of objects";
                 let (file, problem) = (file.label.to_string(), problem.to_owned());
-                return Err(TraceError::Row { file, line: 1, problem });
+                return Err(TraceError::Row { file, line: 1, problem: problem.into() });
             }
         }
         let (array, row) = (array.map(Vec::into_iter), vec![Tree::Null; names.len()]);
@@ -80,7 +80,7 @@ impl<'a> Json<'a> {
                 self.next = usize::MAX;
                 let (file, line) = (self.file.label.to_string(), self.line);
                 let problem = format!("damaged, or ends early: {problem}");
-                return Some(Err(TraceError::BrokenOff { file, line, problem }));
+                return Some(Err(TraceError::BrokenOff { file, line, problem: problem.into() }));
             }
             let line = (!rest.is_empty()).then_some(&rest[..end.unwrap_or(rest.len())])?;
             self.next += line.len() + 1;

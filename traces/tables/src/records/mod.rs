@@ -20,6 +20,7 @@ pub use self::json::parse as parse_json;
 use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
 use traces_model::place::Place;
+use warnings::{Problem, problem};
 
 use crate::input::InputFile;
 use crate::table::AnyTable;
@@ -63,10 +64,14 @@ impl<'a> Records<'a> {
             }
         };
         if let Some(count) = rows.stated_count().filter(|&count| count > ROW_COUNT_MAX) {
-            return Err(unreadable(format!("it has {count} rows, more than {ROW_COUNT_MAX}")));
+            return Err(unreadable(
+                format!("it has {count} rows, more than {ROW_COUNT_MAX}").into(),
+            ));
         }
         if let Some(name) = rows.names().iter().find(|name| name.len() > FIELD_BYTES_MAX) {
-            return Err(unreadable(format!("the column name {}", too_long(name, FIELD_BYTES_MAX))));
+            return Err(unreadable(
+                format!("the column name {}", too_long(name, FIELD_BYTES_MAX)).into(),
+            ));
         }
         Ok(Self::of(file, rows))
     }
@@ -156,7 +161,7 @@ impl<'a> Records<'a> {
 
     /// Finds a column that the table has to have.
     pub fn required_column(&mut self, name: &str) -> Result<usize, TraceError> {
-        self.column(name)?.ok_or_else(|| self.lacks(name, ""))
+        self.column(name)?.ok_or_else(|| self.lacks(name, Problem::default()))
     }
 
     /// Returns the file and the line of the current row.
@@ -165,18 +170,23 @@ impl<'a> Records<'a> {
     }
 
     /// Returns an error about a column of the current row.
-    pub fn error(&self, column: usize, problem: impl Into<String>) -> TraceError {
+    pub fn error(&self, column: usize, problem: impl Into<Problem>) -> TraceError {
         self.place().field(&self.rows.names()[column], problem)
     }
 
     /// Returns the error for a column that is not there, with those that are.
-    pub fn lacks(&self, name: &str, advice: &str) -> TraceError {
+    pub fn lacks(&self, name: &str, advice: Problem) -> TraceError {
         let names: Vec<String> = self.rows.names().iter().take(30).map(|it| quoted(it)).collect();
-        let among = format!("there is no such column among {}", names.join(", "));
+        let among =
+            problem!(UnclearColumn, "there is no such column among {columns}", columns = names);
         let problem = match self.rows.names() {
-            [] => "there is no such column: the table is empty".to_owned(),
+            [] => "there is no such column: the table is empty".into(),
             _ if self.lacks_header() => {
-                format!("{among}, which look like values, so the header may be missing{advice}")
+                problem!(
+                    "{among}, which look like values, so the header may be missing{advice}",
+                    among,
+                    advice
+                )
             }
             [only]
                 if only
@@ -184,11 +194,12 @@ impl<'a> Records<'a> {
                     .count()
                     > 2 =>
             {
-                format!(
-                    "{among}; the header is one column, so check that its separator is a comma, a semicolon, a tab, `|` or blanks"
+                problem!(
+                    "{among}; the header is one column, so check that its separator is a comma, a semicolon, a tab, `|` or blanks",
+                    among
                 )
             }
-            _ => format!("{among}{advice}"),
+            _ => problem!("{among}{advice}", among, advice),
         };
         self.place().field(name, problem)
     }
@@ -263,7 +274,10 @@ impl<'a> Records<'a> {
             step.set(self.rows.bytes_read().map_or(count, |bytes| bytes.start as u64));
             if count > ROW_COUNT_MAX {
                 let problem = format!("it has more than {ROW_COUNT_MAX} rows");
-                return Err(TraceError::Unreadable { file: self.file.label.to_string(), problem });
+                return Err(TraceError::Unreadable {
+                    file: self.file.label.to_string(),
+                    problem: problem.into(),
+                });
             }
             let done = row.and_then(|()| self.check_lengths()).and_then(|()| each(self, examiner));
             examiner.admit(done)?;

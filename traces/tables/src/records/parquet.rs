@@ -63,8 +63,10 @@ fn guarded<T>(work: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, Strin
 impl<'a> Parquet<'a> {
     pub(super) fn open(file: &'a InputFile, bytes: Vec<u8>) -> Result<Self, TraceError> {
         let reader = guarded(|| SerializedFileReader::new(bytes::Bytes::from(bytes)));
-        let reader = reader
-            .map_err(|problem| TraceError::Unreadable { file: file.label.to_string(), problem })?;
+        let reader = reader.map_err(|problem| TraceError::Unreadable {
+            file: file.label.to_string(),
+            problem: problem.into(),
+        })?;
         let name = |column: &ColumnDescriptor| {
             let parts = column.path().parts().iter().map(String::as_str).enumerate();
             let parts = parts.filter(|(at, part)| *at == 0 || !LIST_LEVELS.contains(part));
@@ -288,7 +290,11 @@ impl Rows for Parquet<'_> {
                 Err(problem) => {
                     (self.next_group, self.left_in_group) = (usize::MAX, 0);
                     let (file, line) = (self.file.label.to_string(), self.line + 1);
-                    return Some(Err(TraceError::BrokenOff { file, line, problem }));
+                    return Some(Err(TraceError::BrokenOff {
+                        file,
+                        line,
+                        problem: problem.into(),
+                    }));
                 }
             }
         }

@@ -113,7 +113,7 @@ impl<'a> AnyTable<'a> {
         let file = file.label.to_string();
         if let Some(name) = table.names.iter().find(|name| name.len() > FIELD_BYTES_MAX) {
             let problem = format!("the column name {}", too_long(name, FIELD_BYTES_MAX));
-            return Err(TraceError::Row { file, line: table.line(), problem });
+            return Err(TraceError::Row { file, line: table.line(), problem: problem.into() });
         }
         for name in table.names.iter_mut().filter(|name| name.len() > KNOWN_NAME_BYTES_MAX) {
             *name = quoted(name);
@@ -122,7 +122,7 @@ impl<'a> AnyTable<'a> {
             return Err(TraceError::BrokenOff {
                 file,
                 line: 1,
-                problem: format!("damaged, or ends early: {problem}"),
+                problem: format!("damaged, or ends early: {problem}").into(),
             });
         }
         Ok(table)
@@ -276,7 +276,7 @@ impl<'a> AnyTable<'a> {
                 "line {} is a header with other columns than the first: save its rows as a file of their own, and name \
                  the folder of both",
                 self.line
-            ),
+            ).into(),
         })?;
         self.passed_over.push((FindingKind::RepeatedHeader, self.line, "the header".into()));
         self.repeated_header_count += 1;
@@ -367,7 +367,11 @@ impl Rows for AnyTable<'_> {
             let Some(line) = self.next_line() else {
                 let problem = format!("damaged, or ends early: {}", self.broken_off.take()?);
                 let line = self.last_line.max(1);
-                return Some(Err(TraceError::BrokenOff { file: file(), line, problem }));
+                return Some(Err(TraceError::BrokenOff {
+                    file: file(),
+                    line,
+                    problem: problem.into(),
+                }));
             };
             self.line = self.last_line;
             let problem = if self.split(&line) {
@@ -387,7 +391,11 @@ impl Rows for AnyTable<'_> {
             } else {
                 "a quote opens and is not closed".to_owned()
             };
-            return Some(Err(TraceError::Row { file: file(), line: self.line, problem }));
+            return Some(Err(TraceError::Row {
+                file: file(),
+                line: self.line,
+                problem: problem.into(),
+            }));
         }
     }
 

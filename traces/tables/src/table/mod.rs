@@ -22,6 +22,7 @@ use traces_model::error::{TraceError, quoted};
 use traces_model::examiner::Examiner;
 use traces_model::finding::FindingKind;
 use traces_model::place::Place;
+use warnings::Problem;
 
 use crate::input::{InputFile, PIECE_BYTES, Text};
 use crate::rows::is_missing;
@@ -302,7 +303,7 @@ impl<'a> Table<'a> {
                     let problem = format!(
                         "the header in line {line} has another order than {names}, and not all of these"
                     );
-                    return Err(TraceError::Unreadable { file, problem });
+                    return Err(TraceError::Unreadable { file, problem: problem.into() });
                 }
                 true
             }
@@ -346,12 +347,16 @@ impl<'a> Table<'a> {
         TraceError::BrokenOff {
             file: self.file.label.to_string(),
             line: self.line.max(1),
-            problem: format!("damaged, or ends early: {problem}"),
+            problem: format!("damaged, or ends early: {problem}").into(),
         }
     }
 
     fn wrong_row(&self, problem: String) -> TraceError {
-        TraceError::Row { file: self.file.label.to_string(), line: self.line, problem }
+        TraceError::Row {
+            file: self.file.label.to_string(),
+            line: self.line,
+            problem: problem.into(),
+        }
     }
 
     fn row(&self) -> Result<Row<'_>, TraceError> {
@@ -420,7 +425,7 @@ impl Row<'_> {
 
     /// Returns an error about one of the row's fields.
     #[cold]
-    pub fn error(&self, column: usize, problem: impl Into<String>) -> TraceError {
+    pub fn error(&self, column: usize, problem: impl Into<Problem>) -> TraceError {
         self.place().field(self.table.names[column], problem)
     }
 

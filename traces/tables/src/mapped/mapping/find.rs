@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 
 use traces_model::error::{TraceError, quoted};
+use warnings::{Problem, problem};
 
 use super::{Mapped, Mapping, Rival, SERIAL};
 use crate::mapped::schema::NameMatch;
@@ -206,7 +207,7 @@ impl Mapping {
         column: &str,
         records: &mut Records<'_>,
     ) -> Result<usize, TraceError> {
-        records.column(column)?.ok_or_else(|| records.lacks(column, ""))?;
+        records.column(column)?.ok_or_else(|| records.lacks(column, Problem::default()))?;
         let mapped = self.map(&field, Choice { field: field.name, column, unit: None }, records)?;
         self.fields.push(field);
         self.mapped.push(Some(mapped));
@@ -223,7 +224,7 @@ impl Mapping {
         let from = match records.column(choice.column)? {
             Some(position) => Ok(position),
             None if choice.may_be_constant() => Err(choice.column.to_owned()),
-            None => return Err(records.lacks(choice.column, "")),
+            None => return Err(records.lacks(choice.column, Problem::default())),
         };
         self.map_from(field, from, choice, records)
     }
@@ -293,12 +294,16 @@ impl Mapping {
                         format!("{}{}={}", self.prefix, field.name, pasteable(header)),
                         field.kind.unit_names(),
                     );
-                    let advice = format!(
-                        "convert the values, or take them as they are with --columns {name}:PERIOD, one of {units}"
+                    let advice = problem!(
+                        UnclearUnit,
+                        "convert the values, or take them as they are with {--columns=<name>:PERIOD}, one of {units}",
+                        name,
+                        units
                     );
-                    return Err(records
-                        .place()
-                        .field(header, format!("{} is no known unit: {advice}", quoted(unit))));
+                    return Err(records.place().field(
+                        header,
+                        problem!("{unit:?} is no known unit: {advice}", unit, advice),
+                    ));
                 }
                 let after_usual_name = field.matches(header).and_then(|found| found.unit);
                 let is_percent = self.has_measured_amounts
@@ -358,10 +363,21 @@ impl Mapping {
                 None => "is no known unit",
             };
             let (option, units) = (pasteable(&column), kind.unit_names());
-            let advice = format!("state it with --columns {name}={option}:UNIT, as one of {units}");
+            let advice = problem!(
+                UnclearUnit,
+                "state it with {--columns=<name>=<option>:UNIT}, as one of {units}",
+                name,
+                option,
+                units
+            );
             return Err(records.place().field(
                 &column,
-                format!("{} below the header {problem}; {advice}", quoted(&cell)),
+                problem!(
+                    "{cell:?} below the header {reason}; {advice}",
+                    cell,
+                    reason = problem,
+                    advice
+                ),
             ));
         }
         Ok(())

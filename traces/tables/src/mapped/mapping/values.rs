@@ -1,10 +1,11 @@
 //! Reads the values of mapped fields in our units.
 
 use traces_model::error::{TraceError, quoted};
+use warnings::problem;
 
 use super::{Mapping, SERIAL};
 use crate::mapped::advice::names_share;
-use crate::mapped::date_order::NEEDS_ORDER;
+
 use crate::mapped::rates::{Marked, PriceMarks};
 use crate::mapped::units::{self, Kind, NoDate, Unit};
 use crate::mapped::{Field, pasteable};
@@ -156,9 +157,13 @@ impl Mapping {
             }
         }
         let (choices, units) = (choices.join(","), self.unit_names(self.fields[field].kind));
-        let advice =
-            format!("add --columns {choices} if that guess is right; the units are {units}");
-        self.error(records, field, &format!("{problem}: {advice}"))
+        let advice = problem!(
+            UnclearUnit,
+            "add {--columns=<choices>} if that guess is right; the units are {units}",
+            choices,
+            units
+        );
+        self.error(records, field, problem!("{reason}: {advice}", reason = problem, advice))
     }
 
     /// Parses an amount of cores or bytes that has its own unit.
@@ -186,10 +191,13 @@ impl Mapping {
         let value = self.value(records, field);
         let kind = &self.fields[field].kind;
         let wrong = |problem: &str| Err(self.error(records, field, problem));
-        let ask = |problem: &str, example: &str| {
-            let (name, column) =
-                (self.option_name(field), pasteable(self.column_name(records, field)));
-            wrong(&format!("{problem}: add --columns {name}={column}:{example}"))
+        let day_first = || {
+            let choice = format!(
+                "{}={}:dmy",
+                self.option_name(field),
+                pasteable(self.column_name(records, field))
+            );
+            problem!("is ambiguous: add {--columns=<choice>}", choice)
         };
         let is_date = matches!(value, Value::Text(text) if text.as_bytes().get(7) == Some(&b'-') && *kind == Kind::Instant);
         let amount = match (if is_date { None } else { records.as_number(value) }, value, kind) {
@@ -221,10 +229,17 @@ impl Mapping {
             (_, Value::Text(text), Kind::Instant) => match units::instant(text, mapped.order) {
                 Ok(us) => us as f64,
                 Err(NoDate::NeedsOrder) => {
-                    return ask("is ambiguous", &format!("dmy {NEEDS_ORDER}"));
+                    let problem = problem!(
+                        AmbiguousDate,
+                        "{advice} for day first, or :mdy for month first",
+                        advice = day_first()
+                    );
+                    return Err(self.error(records, field, problem));
                 }
                 Err(NoDate::ShortYear) => {
-                    return ask("is ambiguous", "dmy or :mdy if the year comes last");
+                    let problem =
+                        problem!("{advice} or :mdy if the year comes last", advice = day_first());
+                    return Err(self.error(records, field, problem));
                 }
                 Err(NoDate::Wrong) => return wrong("is neither a number nor a date"),
             },
