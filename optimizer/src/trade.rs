@@ -7,6 +7,7 @@
 
 use anyhow::Context;
 use cell::TaskId;
+use fauxmaster::kube::eviction::Consent;
 use fauxmaster::{CompactOptions, PackOptions};
 use scheduler::Snapshot;
 use traces::Trace;
@@ -152,7 +153,7 @@ pub fn moves(
                 only: Vec::new(),
                 max_load: None,
             };
-            let report = repack(trace, &of)?;
+            let report = repack(trace, &of, &Consent::default())?.report;
             point.greedy_freed = report.greedy_gain;
             point.freed_by_budget.push(report.gain);
             point.freed_upper_bound = report.upper_bound;

@@ -8,7 +8,7 @@ use std::fmt;
 
 use cell::{DomainKind, JobKind, TaskId};
 
-use crate::kube::Reason;
+use crate::kube::Rejection;
 use crate::policy::{PassOptions, Policy};
 use crate::state::accounting::Accounting;
 use crate::state::feasible::{Infeasible, reasons};
@@ -54,7 +54,7 @@ pub struct InKubernetes {
     pub feasible_count: usize,
     /// Number of nodes that each reason rules out, in the order in which filters run. A node counts
     /// for its first reason only, so these numbers and `feasible_count` add up to `node_count`.
-    pub ruled_out: Vec<(Reason, usize)>,
+    pub ruled_out: Vec<(Rejection, usize)>,
     /// The message that kube-scheduler would report:
     /// `0/20 nodes are available: 3 Insufficient cpu, …`.
     pub message: String,
@@ -70,7 +70,7 @@ pub fn explain_in_kubernetes(
     task: TaskId,
 ) -> Option<InKubernetes> {
     let (rejections, message) = policy.rejections(snapshot, task)?;
-    let mut ruled_out: BTreeMap<Reason, usize> = BTreeMap::new();
+    let mut ruled_out: BTreeMap<Rejection, usize> = BTreeMap::new();
     for first in rejections.iter().filter_map(|of_node| of_node.first()) {
         *ruled_out.entry(first.clone()).or_default() += 1;
     }

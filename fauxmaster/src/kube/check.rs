@@ -325,7 +325,9 @@ fn insufficient(rejection: &Rejection) -> Option<String> {
         | Rejection::Spread
         | Rejection::PodAffinity
         | Rejection::PodAntiAffinity
-        | Rejection::ExistingAntiAffinity => None,
+        | Rejection::ExistingAntiAffinity
+        | Rejection::VolumeAffinity
+        | Rejection::VolumeZone => None,
     }
 }
 

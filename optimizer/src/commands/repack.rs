@@ -154,7 +154,7 @@ pub(crate) fn run_repack(args: &RepackArgs) -> anyhow::Result<ExitCode> {
     }
     let scheduler = args.drain.scheduler.policy(&trace.cell, &options.pack.policy)?;
     let consent = &args.drain.consent;
-    let search = || watched("repacking", None, |_| repack::repack_with(&trace, &options, consent));
+    let search = || watched("repacking", None, |_| repack::repack(&trace, &options, consent));
     check_writable(args.moves.as_deref())?;
     let outputs: Vec<&PathBuf> = args.moves.iter().chain(&args.plan).collect();
     let repacking = args

@@ -104,18 +104,6 @@ pub fn start<'t>(trace: &'t Trace, options: &RepackOptions) -> anyhow::Result<Sn
     }
 }
 
-/// Plans the moves that gain most.
-///
-/// # Errors
-/// As in [`start`].
-///
-/// # Panics
-/// If the plan is wrong, which would be a bug: each plan is replayed on the state that it starts
-/// from.
-pub fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackReport> {
-    Ok(repack_with(trace, options, &Consent::default())?.report)
-}
-
 /// A report, and what it does not say about a cluster.
 #[derive(Debug)]
 pub struct Repacking {
@@ -125,11 +113,15 @@ pub struct Repacking {
     pub spared: BTreeMap<String, String>,
 }
 
-/// Does the same, and may move the pods that the user consents to.
+/// Plans the moves that gain most. Of the pods that need the user's consent, it moves only those that have it.
 ///
 /// # Errors
 /// As in [`start`].
-pub fn repack_with(
+///
+/// # Panics
+/// If the plan is wrong, which would be a bug: each plan is replayed on the state that it starts
+/// from.
+pub fn repack(
     trace: &Trace,
     options: &RepackOptions,
     consent: &Consent,

@@ -7,9 +7,10 @@ use std::process::{Command, Output};
 
 use cell::{Host, JobId, MachineId, TaskId, TaskState};
 use fauxmaster::PackOptions;
+use fauxmaster::kube::eviction::Consent;
 use optimizer::budget::Budget;
 use optimizer::objective::Objective;
-use optimizer::repack::{Goal, Limit, RepackOptions, Start, repack};
+use optimizer::repack::{Goal, Limit, RepackOptions, Start};
 use optimizer::report::RepackReport;
 use proptest::prelude::{ProptestConfig, Strategy, TestCaseError};
 use proptest::test_runner::RngSeed;
@@ -19,6 +20,10 @@ use serde_json::{Value, json};
 use traces::Trace;
 
 use crate::small::{On, admits, cases, running, trace};
+
+fn repack(trace: &Trace, options: &RepackOptions) -> anyhow::Result<RepackReport> {
+    Ok(optimizer::repack::repack(trace, options, &Consent::default())?.report)
+}
 
 fn limits() -> impl Strategy<Value = Limit> {
     prop_oneof![(0..6_usize).prop_map(Limit::Moves), (0..4000_u64).prop_map(Limit::Cost)]

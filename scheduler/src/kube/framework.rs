@@ -11,7 +11,7 @@ use cell::kube::Pod;
 use super::cluster::{Cluster, NodeIndex, PodIndex, RuleIndex, TemplateIndex};
 use super::normalize::normalize;
 use super::profile::{Plugin, Profile, Version};
-use super::status::{Reason, Rejection};
+use super::status::Rejection;
 use super::{
     balanced_allocation, fit, image_locality, inter_pod_affinity, message, node_affinity,
     node_name, node_ports, node_unschedulable, taint_toleration, topology_spread, volumes,
@@ -29,18 +29,6 @@ pub fn filter(
     template: TemplateIndex,
     pod: Option<PodIndex>,
 ) -> Vec<Vec<Rejection>> {
-    let of_node = |reasons: Vec<Reason>| reasons.into_iter().map(Rejection::from).collect();
-    reasons(profile, cluster, template, pod).into_iter().map(of_node).collect()
-}
-
-/// Does the same as [`filter`], and tells volumes from node affinity.
-#[must_use]
-pub fn reasons(
-    profile: &Profile,
-    cluster: &Cluster,
-    template: TemplateIndex,
-    pod: Option<PodIndex>,
-) -> Vec<Vec<Reason>> {
     let priority = cluster.templates[template].pod.priority;
     let mut verdicts = filter_once(profile, cluster, template);
     for (node, verdict) in verdicts.iter_mut().enumerate() {
@@ -61,7 +49,11 @@ pub fn reasons(
     verdicts
 }
 
-fn filter_once(profile: &Profile, cluster: &Cluster, template: TemplateIndex) -> Vec<Vec<Reason>> {
+fn filter_once(
+    profile: &Profile,
+    cluster: &Cluster,
+    template: TemplateIndex,
+) -> Vec<Vec<Rejection>> {
     let template = &cluster.templates[template];
     let pod = &template.pod;
     let alone: Vec<_> =
@@ -72,28 +64,28 @@ fn filter_once(profile: &Profile, cluster: &Cluster, template: TemplateIndex) ->
     let company = profile
         .has_filter(Plugin::InterPodAffinity)
         .then(|| inter_pod_affinity::filter(cluster, pod));
-    let check = |node: NodeIndex| -> Vec<Reason> {
+    let check = |node: NodeIndex| -> Vec<Rejection> {
         if let Some(rejection) = &alone[node] {
-            return vec![Reason::Plugin(rejection.clone())];
+            return vec![rejection.clone()];
         }
         if profile.has_filter(Plugin::NodePorts) {
             let taken =
                 |&other: &PodIndex| node_ports::conflict(pod, &cluster.template_of(other).pod);
             if cluster.pods_on(node).iter().any(taken) {
-                return vec![Reason::Plugin(Rejection::Ports)];
+                return vec![Rejection::Ports];
             }
         }
         if profile.has_filter(Plugin::NodeResourcesFit) {
             let used = &cluster.nodes[node].used;
             let violated = fit::filter(profile, cluster, template, node, used);
             if !violated.is_empty() {
-                return violated.into_iter().map(Reason::Plugin).collect();
+                return violated;
             }
         }
         let of = |verdicts: &Option<Vec<Option<Rejection>>>| {
             verdicts.as_ref().and_then(|verdicts| verdicts[node].clone())
         };
-        let by_others = || of(&spread).or_else(|| of(&company)).map(Reason::Plugin);
+        let by_others = || of(&spread).or_else(|| of(&company));
         volumes::filter(&template.volumes, cluster.node(node))
             .or_else(by_others)
             .into_iter()

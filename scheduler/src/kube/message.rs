@@ -7,7 +7,7 @@ use cell::kube::PreemptionPolicy;
 
 use super::cluster::{Cluster, PodIndex};
 use super::profile::{Profile, Version};
-use super::status::{Reason, Rejection, Verdict};
+use super::status::{Rejection, Verdict};
 use super::template_cache::TemplateCache;
 use super::{Release, default_preemption, framework, node_unschedulable, taint_toleration};
 
@@ -26,17 +26,16 @@ pub(super) fn histogram(node_count: usize, reasons: impl IntoIterator<Item = Str
 }
 
 /// Returns a release's words for a reason, if it mentions it.
-fn words(release: Release, reason: &Reason) -> Option<String> {
-    Some(match reason {
-        Reason::Plugin(Rejection::Narrowed) if !release.counts_narrowed_nodes() => return None,
-        Reason::Plugin(Rejection::Taint { .. }) if release.hides_taints() => {
-            "node(s) had untolerated taint(s)".to_owned()
-        }
-        Reason::VolumeAffinity if !release.names_persistent_volumes() => {
-            "node(s) had volume node affinity conflict".to_owned()
-        }
-        Reason::Plugin(_) | Reason::VolumeAffinity | Reason::VolumeZone => reason.to_string(),
-    })
+fn words(release: Release, reason: &Rejection) -> Option<String> {
+    if *reason == Rejection::Narrowed && !release.counts_narrowed_nodes() {
+        None
+    } else if matches!(reason, Rejection::Taint { .. }) && release.hides_taints() {
+        Some("node(s) had untolerated taint(s)".to_owned())
+    } else if *reason == Rejection::VolumeAffinity && !release.names_persistent_volumes() {
+        Some("node(s) had volume node affinity conflict".to_owned())
+    } else {
+        Some(reason.to_string())
+    }
 }
 
 /// Returns the message for a pod that fits nowhere.
@@ -46,10 +45,10 @@ pub(super) fn of(
     cache: &TemplateCache,
     pod: PodIndex,
 ) -> String {
-    let reasons = framework::reasons(profile, cluster, cluster.pod(pod).template, Some(pod));
+    let reasons = framework::filter(profile, cluster, cluster.pod(pod).template, Some(pod));
     let (release, all) = (cluster.release(), reasons.iter().flatten());
     if profile.version == Version::V1_20 {
-        return histogram(reasons.len(), all.map(Reason::to_string));
+        return histogram(reasons.len(), all.map(Rejection::to_string));
     }
     let filters = histogram(reasons.len(), all.filter_map(|reason| words(release, reason)));
     let mut post_filters =
@@ -69,11 +68,11 @@ fn of_preemption(
     cluster: &Cluster,
     cache: &TemplateCache,
     pod: PodIndex,
-    reasons: &[Vec<Reason>],
+    reasons: &[Vec<Rejection>],
 ) -> Option<String> {
     let own = &cluster.template_of(pod).pod;
     let verdict = |node: usize| {
-        let verdicts = reasons[node].iter().map(|reason| Rejection::from(reason.clone()).verdict());
+        let verdicts = reasons[node].iter().map(Rejection::verdict);
         verdicts.max().unwrap_or(Verdict::Success)
     };
     if own.preemption == PreemptionPolicy::Never {
@@ -88,8 +87,8 @@ fn of_preemption(
     }
     let mut said = Vec::new();
     for (node, of_node) in reasons.iter().enumerate() {
-        let is_narrowed = cluster.release().tries_narrowed_nodes()
-            && of_node[..] == [Reason::Plugin(Rejection::Narrowed)];
+        let is_narrowed =
+            cluster.release().tries_narrowed_nodes() && of_node[..] == [Rejection::Narrowed];
         let lower =
             default_preemption::lower_by_importance(cluster, profile.version, node, own.priority);
         if !is_narrowed && verdict(node) == Verdict::UnschedulableAndUnresolvable {

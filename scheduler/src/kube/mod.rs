@@ -72,7 +72,7 @@ pub use cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex};
 pub use profile::{Plugin, Profile, Version};
 pub use release::Release;
 pub use scheduler::{Outcome, Scheduler};
-pub use status::{Reason, Rejection, Verdict};
+pub use status::{Rejection, Verdict};
 
 /// 1.5 · 2^52. Near this value neighbouring floats are consecutive integers, so adding it to a
 /// small float rounds that float to an integer.

@@ -66,6 +66,10 @@ pub enum Rejection {
     PodAntiAffinity,
     /// `InterPodAffinity`: the required anti-affinity of an existing pod is violated.
     ExistingAntiAffinity,
+    /// `VolumeBinding`: the node affinity of a bound volume does not match.
+    VolumeAffinity,
+    /// `VolumeZone`: a bound volume is in another zone.
+    VolumeZone,
 }
 
 impl Rejection {
@@ -87,7 +91,9 @@ impl Rejection {
             | Self::Narrowed
             | Self::Insufficient { is_beyond_node: true, .. }
             | Self::SpreadLabelMissing
-            | Self::PodAffinity => Verdict::UnschedulableAndUnresolvable,
+            | Self::PodAffinity
+            | Self::VolumeAffinity
+            | Self::VolumeZone => Verdict::UnschedulableAndUnresolvable,
         }
     }
 
@@ -99,7 +105,12 @@ impl Rejection {
             Self::Cordoned => Plugin::NodeUnschedulable,
             Self::OtherNode => Plugin::NodeName,
             Self::Taint { .. } => Plugin::TaintToleration,
-            Self::NodeAffinity | Self::AddedAffinity | Self::Narrowed => Plugin::NodeAffinity,
+            // A bound volume is one more required node affinity.
+            Self::NodeAffinity
+            | Self::AddedAffinity
+            | Self::Narrowed
+            | Self::VolumeAffinity
+            | Self::VolumeZone => Plugin::NodeAffinity,
             Self::Ports => Plugin::NodePorts,
             Self::TooManyPods | Self::Insufficient { .. } => Plugin::NodeResourcesFit,
             Self::SpreadLabelMissing | Self::Spread => Plugin::PodTopologySpread,
@@ -138,6 +149,10 @@ impl fmt::Display for Rejection {
             Self::ExistingAntiAffinity => {
                 write!(f, "node(s) didn't satisfy existing pods anti-affinity rules")
             }
+            Self::VolumeAffinity => {
+                write!(f, "node(s) didn't match PersistentVolume's node affinity")
+            }
+            Self::VolumeZone => write!(f, "node(s) had no available volume zone"),
         }
     }
 }
@@ -146,37 +161,4 @@ impl fmt::Display for Rejection {
 #[must_use]
 pub fn worst(rejections: &[Rejection]) -> Verdict {
     rejections.iter().map(Rejection::verdict).max().unwrap_or(Verdict::Success)
-}
-
-/// A [`Rejection`], or that of a filter which it has no variant for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
-    /// The rejection by a [`Plugin`](super::Plugin).
-    Plugin(Rejection),
-    /// `VolumeBinding`: the node affinity of a bound volume does not match.
-    VolumeAffinity,
-    /// `VolumeZone`: a bound volume is in another zone.
-    VolumeZone,
-}
-
-/// A bound volume is one more required node affinity.
-impl From<Reason> for Rejection {
-    fn from(reason: Reason) -> Self {
-        match reason {
-            Reason::Plugin(rejection) => rejection,
-            Reason::VolumeAffinity | Reason::VolumeZone => Self::NodeAffinity,
-        }
-    }
-}
-
-impl fmt::Display for Reason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Plugin(rejection) => rejection.fmt(f),
-            Self::VolumeAffinity => {
-                f.write_str("node(s) didn't match PersistentVolume's node affinity")
-            }
-            Self::VolumeZone => f.write_str("node(s) had no available volume zone"),
-        }
-    }
 }

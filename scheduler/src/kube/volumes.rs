@@ -5,12 +5,12 @@
 
 use cell::kube::{Node, Requirement, Volume};
 
-use super::status::Reason;
+use super::status::Rejection;
 
 /// Returns the first rejection of a node by the two filters.
-pub(crate) fn filter(volumes: &[Volume], node: &Node) -> Option<Reason> {
+pub(crate) fn filter(volumes: &[Volume], node: &Node) -> Option<Rejection> {
     if !volumes.iter().all(|volume| volume.has_affinity_to(node)) {
-        return Some(Reason::VolumeAffinity);
+        return Some(Rejection::VolumeAffinity);
     }
     let is_met = |zone: &Requirement| {
         let renamed = Volume::ZONE_LABELS.iter().find(|(key, _)| *key == zone.key);
@@ -19,5 +19,5 @@ pub(crate) fn filter(volumes: &[Volume], node: &Node) -> Option<Reason> {
     };
     let is_zonal = || Volume::ZONE_LABELS.iter().any(|(key, _)| node.labels.contains_key(*key));
     (!volumes.iter().flat_map(|volume| &volume.zones).all(is_met) && is_zonal())
-        .then_some(Reason::VolumeZone)
+        .then_some(Rejection::VolumeZone)
 }

@@ -23,7 +23,7 @@ use self::translation::Translation;
 use crate::kube::cluster::{Cluster, NodeIndex, PodIndex, PodState, TemplateIndex};
 use crate::kube::queue::Event;
 use crate::kube::scheduler::{Outcome, Scheduler};
-use crate::kube::status::Reason;
+use crate::kube::status::Rejection;
 use crate::kube::{Profile, Release};
 use crate::speed::Speed;
 use crate::stage::{Assignment, Picky, Plan, Queue, Settings};
@@ -121,14 +121,14 @@ pub(crate) fn rejections(
     model: Model<'_>,
     snapshot: &Snapshot<'_>,
     task: TaskId,
-) -> Option<(Vec<Vec<Reason>>, String)> {
+) -> Option<(Vec<Vec<Rejection>>, String)> {
     if snapshot.cell.job(task.job).alloc_set.is_some() {
         return None;
     }
     let mut world = World::new(model, snapshot.clone(), 0, Speed::default());
     let pod = world.pod(task);
     let cluster = world.scheduler.cluster();
-    let reasons = crate::kube::framework::reasons(
+    let reasons = crate::kube::framework::filter(
         model.profile,
         cluster,
         cluster.pod(pod).template,

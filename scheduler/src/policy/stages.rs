@@ -9,7 +9,7 @@ use cell::TaskId;
 use super::{Base, Policy, Weighs};
 use crate::dispatch::{DecisionTime, Dispatch, Schedulers, Serial, SharedState};
 use crate::hooks::Hooks;
-use crate::kube::Reason;
+use crate::kube::Rejection;
 use crate::kube_pass::driver::Driver;
 use crate::kube_pass::extender::Extensions;
 use crate::kube_pass::standing::Standing;
@@ -213,7 +213,7 @@ impl Policy {
         &self,
         snapshot: &Snapshot<'_>,
         task: TaskId,
-    ) -> Option<(Vec<Vec<Reason>>, String)> {
+    ) -> Option<(Vec<Vec<Rejection>>, String)> {
         let Base::Kube(profile) = &self.base else { return None };
         kube_pass::rejections(self.model(profile), snapshot, task)
     }

@@ -272,7 +272,7 @@ mod tests {
     }
 
     fn wrong_row(line: u64) -> Result<(), TraceError> {
-        Err(TraceError::Row { file: "f.csv".to_owned(), line, problem: "wrong".to_owned() })
+        Err(TraceError::Row { file: "f.csv".to_owned(), line, problem: "wrong".into() })
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl Mirror {
     ) -> Verdict {
         let pod = self.create(number, cell, kube);
         let node = self.nodes[&machine];
-        let reasons = framework::reasons(
+        let reasons = framework::filter(
             &Profile::v1_36(),
             &self.cluster,
             self.cluster.pod(pod).template,

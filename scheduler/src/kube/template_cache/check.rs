@@ -5,7 +5,7 @@ use super::super::cluster::{Cluster, NodeIndex, PodIndex, TemplateIndex, Vector}
 use super::super::default_preemption::{self, Candidate, Rank, rank};
 use super::super::profile::Profile;
 use super::super::room::{Entry, VictimTable};
-use super::super::status::{Reason, Rejection, Verdict, worst};
+use super::super::status::{Rejection, Verdict, worst};
 use super::super::{fit, node_ports, volumes};
 use super::TemplateCache;
 use super::counts::{Counts, Role};
@@ -222,14 +222,13 @@ impl TemplateCache {
         node: NodeIndex,
         pod: PodIndex,
         removed: &[PodIndex],
-    ) -> Vec<Reason> {
-        let with = |added: &[PodIndex]| -> Vec<Reason> {
+    ) -> Vec<Rejection> {
+        let with = |added: &[PodIndex]| -> Vec<Rejection> {
             let of_room = self.room_rejections(profile, cluster, node, removed, added);
             if !of_room.is_empty() {
-                return of_room.into_iter().map(Reason::Plugin).collect();
+                return of_room;
             }
-            let by_others =
-                || self.cross_node_rejection(cluster, node, removed, added).map(Reason::Plugin);
+            let by_others = || self.cross_node_rejection(cluster, node, removed, added);
             volumes::filter(&cluster.template_of(pod).volumes, cluster.node(node))
                 .or_else(by_others)
                 .into_iter()

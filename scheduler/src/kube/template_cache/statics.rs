@@ -52,9 +52,7 @@ fn filter(
     (pod, rule, bound): &StaticsKey,
 ) -> impl Fn(NodeIndex) -> Option<Rejection> {
     let alone = framework::filter_alone(profile, cluster, pod, *rule);
-    move |node| {
-        alone(node).or_else(|| volumes::filter(bound, cluster.node(node)).map(Rejection::from))
-    }
+    move |node| alone(node).or_else(|| volumes::filter(bound, cluster.node(node)))
 }
 
 impl Statics {

@@ -114,5 +114,5 @@ fn sqlite_error(label: &str, error: &rusqlite::Error) -> TraceError {
 }
 
 fn unreadable(label: &str, problem: &str) -> TraceError {
-    TraceError::Unreadable { file: label.to_owned(), problem: one_line(problem) }
+    TraceError::Unreadable { file: label.to_owned(), problem: one_line(problem).into() }
 }
