@@ -118,12 +118,16 @@ def test_the_options_of_other_programs_keep_their_dashes():
 
 
 def rust_sources(*folders):
-    files = [file for folder in folders for file in (ROOT / folder).rglob("*.rs") if "tests" not in file.parts]
+    files = [
+        file for folder in folders for file in (ROOT / folder).rglob("*.rs") if "tests" not in file.parts
+    ]
     return {file.relative_to(ROOT): file.read_text().partition("\nmod tests {")[0] for file in files}
 
 
 def test_sentences_name_only_options_that_exist():
-    manual = "".join((ROOT / f"docs/reference/{name}.md").read_text() for name in ("fauxmaster", "experiments"))
+    manual = "".join(
+        (ROOT / f"docs/reference/{name}.md").read_text() for name in ("fauxmaster", "experiments")
+    )
     known = set(re.findall(r"--([a-z-]+)", manual))
     sources = rust_sources("traces", "fauxmaster", "experiments/src", "python/native").values()
     code = re.sub(r"//.*", "", "\n".join(sources))
@@ -137,7 +141,13 @@ def test_no_error_of_a_run_names_an_option_as_plain_text():
     """Python and studies would not find such an option. Nor do they find a `Problem` that is a `context`."""
     plain = re.compile(r'(?:\b(?:bail|ensure|anyhow)!|context)\([^;"]*"(?:[^"`]*[ (])?--[a-z{]')
     hidden = re.compile(r"context\((?:\|\| \{?)?\s*problem!")
-    folders = ["fauxmaster/src/run", "fauxmaster/src/measure", "experiments/src/study", "python/native", "traces"]
+    folders = [
+        "fauxmaster/src/run",
+        "fauxmaster/src/measure",
+        "experiments/src/study",
+        "python/native",
+        "traces",
+    ]
     found = [
         f"{file}: {match[0]}"
         for file, source in rust_sources(*folders).items()

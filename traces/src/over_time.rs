@@ -139,7 +139,10 @@ fn read_window(
     let from_us = from_us(history.begin_us).map_err(wrong)?;
     if named.reading.from.is_some() {
         if history.has_steps() {
-            return Err(named.error(problem!(UnfitTrace, "{--from} needs run times, and its work is in steps; {--warm-up} leaves a beginning out")));
+            return Err(named.error(problem!(
+                UnfitTrace,
+                "{--from} needs run times, and its work is in steps; {--warm-up} leaves a beginning out"
+            )));
         }
         check_within("from", from_us, history).map_err(wrong)?;
     }

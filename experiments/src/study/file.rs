@@ -422,9 +422,19 @@ pub(super) fn error_in(
     lines: &Lines,
     Mistake { field, problem }: Mistake,
 ) -> anyhow::Error {
-    let place =
-        file.map_or_default(|file| problem!("{file}:{line}: ", file, line = lines.of(&field)));
-    problem!(BadField, "{place}field `{field}`: {problem}", place, field, problem).into()
+    let line = lines.of(&field);
+    let problem = match file {
+        Some(file) => problem!(
+            BadField,
+            "{file}:{line}: field `{field}`: {problem}",
+            file,
+            line,
+            field,
+            problem
+        ),
+        None => problem!(BadField, "field `{field}`: {problem}", field, problem),
+    };
+    problem.into()
 }
 
 impl Source {

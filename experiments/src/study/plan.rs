@@ -8,10 +8,9 @@ use anyhow::{Context, ensure};
 use fauxmaster::focus::metrics_for;
 use fauxmaster::metrics::distinct;
 use fauxmaster::problems::problem_of;
-use warnings::problem;
-
 use fauxmaster::skewed_interval::Sampling;
 use serde::{Deserialize, Serialize};
+use warnings::problem;
 
 use super::benchmark::Benchmark;
 use super::code::{Code, check_parameters, parameter_name, parameters_of};
@@ -390,7 +389,10 @@ impl Planned {
                         setting.field == mistake.field && setting.uses_seed() && setting.value.to_string().contains(FRAMES)
                     };
                     if settings.iter().any(is_of_function) && seed != self.design.seeds[0] {
-                        mistake.problem = problem!("{problem}; a Python function makes the table of each seed, so only the study's script can add seeds", problem = mistake.problem);
+                        mistake.problem = problem!(
+                            "{problem}; a Python function makes the table of each seed, so only the study's script can add seeds",
+                            problem = mistake.problem
+                        );
                     }
                     mistake
                 })?;

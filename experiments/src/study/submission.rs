@@ -71,7 +71,12 @@ fn array_size(config: &str) -> usize {
 fn with_advice(error: anyhow::Error, task_count: usize) -> anyhow::Error {
     let said = error.to_string();
     match ["MaxSubmit", "GrpSubmit", "job submit limit"].iter().any(|it| said.contains(it)) {
-        true => problem!(TooLarge, "{said}; each of the array's {task_count} tasks counts as a job, and a larger {--bundle} makes fewer", said, task_count).into(),
+        true => problem!(
+            TooLarge,
+            "{said}; each of the array's {task_count} tasks counts as a job, and a larger {--bundle} makes fewer",
+            said,
+            task_count
+        ).into(),
         false => error,
     }
 }

@@ -20,7 +20,6 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, SystemTime};
 
-use anyhow::Context;
 use kube::Config;
 use kube::config::KubeConfigOptions;
 use serde_json::Value;

@@ -31,7 +31,11 @@ impl Work {
             self.recording = synthetic.whole();
         }
         let probe = probe(&self.recording, options, share.value(), MACHINES_MAX as usize)?
-            .ok_or_else(|| problem!(UnfitTrace, "{--fewest-machines}: no number of these machines has the resources that the tasks ask for{lacking}", lacking = missing_resource(&self.recording.cell).unwrap_or_default()))?;
+            .ok_or_else(|| problem!(
+                UnfitTrace,
+                "{--fewest-machines}: no number of these machines has the resources that the tasks ask for{lacking}",
+                lacking = missing_resource(&self.recording.cell).unwrap_or_default()
+            ))?;
         let probe = probe.within(self.harm_limits, &self.recording, options);
         Ok(if self.scenario.usage_follows_progress { probe.with_unbounded_demand() } else { probe })
     }

@@ -180,13 +180,19 @@ impl Problem {
     }
 
     /// Returns the fields with those of all causes. Of two with the same name, that of the cause is kept.
+    ///
+    /// A place is taken whole: if a cause names a `file`, the `line` and the `field` are that file's, or absent.
     #[must_use]
     pub fn fields(&self) -> Map<String, Value> {
         let own = self.0.fields.iter().filter_map(|(name, field)| match field {
             Field::Value(value) => Some((name.to_string(), value.clone())),
             Field::Inner(_) => None,
         });
-        own.chain(self.inner().flat_map(Self::fields)).collect()
+        let of_causes: Map<String, Value> = self.inner().flat_map(Self::fields).collect();
+        let is_replaced = of_causes.contains_key("file");
+        let kept =
+            own.filter(|(name, _)| !(is_replaced && matches!(name.as_str(), "line" | "field")));
+        kept.chain(of_causes).collect()
     }
 
     /// Returns the names of the options in the sentence, such as `warm-up`: each once, and in their order.
@@ -323,6 +329,10 @@ mod tests {
         assert_eq!(problem.options(), ["usage", "columns", "lenient", "from"]);
         let fields = problem.fields();
         assert_eq!((&fields["line"], &fields["column"]), (&json!(3), &json!("mem --for {x}")));
+
+        let cause = problem!("{file}: it is empty", file = "b.csv");
+        let outer = problem!("{file}:{line}: {cause}", file = "a.yaml", line = 2, cause);
+        assert_eq!(Value::from(outer.fields()), json!({ "file": "b.csv" }));
 
         let plain = problem!(BadRow, "{cause}", cause = Problem::from("see --help"));
         assert_eq!((plain.code(), plain.options()), (Code::BadRow, Vec::new()));

@@ -13,9 +13,9 @@ import pyarrow as pa
 from . import _native
 from ._host import Host
 from ._options import written
-from ._reads import announce_native_read
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
+from ._reads import announce_native_read
 from ._study import Study, _of, _plain
 from ._why import Case, Explanation
 

@@ -10,9 +10,9 @@ from . import _native
 from ._cell import Cell, as_cell
 from ._display import Text
 from ._options import written
-from ._reads import announce_native_read
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
+from ._reads import announce_native_read
 
 
 @dataclass(frozen=True, repr=False)

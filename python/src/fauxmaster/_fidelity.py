@@ -13,9 +13,9 @@ from . import _native
 from ._display import Text
 from ._host import Host
 from ._options import written
-from ._reads import announce_native_read
 from ._policy import Policy, PolicyLike
 from ._progress import Bar
+from ._reads import announce_native_read
 from ._study import _plain
 from ._traces import Cluster, Columns, named
 

@@ -14,9 +14,9 @@ import pyarrow as pa
 from . import _native, _speeds, _tables
 from ._display import Text
 from ._options import written
-from ._reads import announce_native_read
 from ._policy import PolicyLike, resolve
 from ._progress import Bar
+from ._reads import announce_native_read
 from ._refused import Refused
 from ._traces import Cluster, Columns, named, saved
 from ._warnings import warn

@@ -8,8 +8,8 @@ import threading
 
 from . import _native
 from ._options import written
-from ._reads import announce_native_read
 from ._policy import PolicyLike, resolve
+from ._reads import announce_native_read
 
 
 def serve(

@@ -22,9 +22,9 @@ from ._hooks import is_class_policy
 from ._host import Host
 from ._metric_functions import MetricFunction, name_of_metric
 from ._options import written
-from ._reads import announce_native_read
 from ._policy import Policy, PolicyLike, resolve
 from ._progress import Bar
+from ._reads import announce_native_read
 from ._traces import is_frame, jobs, named_as_in_a_study, saved
 from ._warnings import warn
 from ._why import Case, Explanation, explain

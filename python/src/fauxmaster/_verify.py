@@ -11,9 +11,9 @@ from pathlib import Path
 from . import _native
 from ._display import Text
 from ._folders import by_name, restored
-from ._reads import announce_native_read
 from ._policy import PolicyLike
 from ._progress import Bar
+from ._reads import announce_native_read
 
 
 @dataclass(frozen=True)

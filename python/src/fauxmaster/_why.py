@@ -18,8 +18,8 @@ from ._display import Text
 from ._folders import by_name, description_of, restored
 from ._hooks import is_class_policy
 from ._options import written
-from ._reads import announce_native_read
 from ._policy import PolicyLike
+from ._reads import announce_native_read
 
 Case = str | Sequence[str] | Mapping[str, Any] | None
 

@@ -123,7 +123,10 @@ fn stated(
         return Ok(inferred.machines);
     }
     match (table, of_cluster(reader)?) {
-        (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error(problem!(Conflict, "name a table of machines or {--catalogue}, not both; its rows with a `max` are for rent"))),
+        (Some(_), Some(_)) if source.reading.cluster.is_empty() => Err(source.error(problem!(
+            Conflict,
+            "name a table of machines or {--catalogue}, not both; its rows with a `max` are for rent"
+        ))),
         (Some(_), Some(_)) => Err(source.error(problem!(Conflict, "name a table of machines or {--cluster}, not both"))),
         (Some(table), None) => {
             let file = reader.read_table(table)?;
@@ -131,8 +134,19 @@ fn stated(
         }
         (None, Some(machines)) => Ok(machines),
         (None, None) => Err(match Inferred::of(jobs) {
-            Ok(inferred) if !inferred.is_least => source.error(problem!(InferableMachines, "it has no machines: state them, as in {--cluster=16:cpu=48,ram=376Gi,gpu=8}; hardly a job would wait on {machines}: take these with {--cluster=infer}", machines = inferred.written())),
-            Ok(inferred) => source.error(problem!(InferableMachines, "it has no machines; by {evidence}, there were at least {machines}: take these with {--cluster=infer}, or state them, as in {--cluster=16:cpu=48,ram=376Gi,gpu=8}", evidence = inferred.evidence(), machines = inferred.written())),
+            Ok(inferred) if !inferred.is_least => source.error(problem!(
+                InferableMachines,
+                "it has no machines: state them, as in {--cluster=16:cpu=48,ram=376Gi,gpu=8}; hardly a job would wait on \
+                 {machines}: take these with {--cluster=infer}",
+                machines = inferred.written()
+            )),
+            Ok(inferred) => source.error(problem!(
+                InferableMachines,
+                "it has no machines; by {evidence}, there were at least {machines}: take these with {--cluster=infer}, \
+                 or state them, as in {--cluster=16:cpu=48,ram=376Gi,gpu=8}",
+                evidence = inferred.evidence(),
+                machines = inferred.written()
+            )),
             Err(_) => machines::missing(source),
         }),
     }

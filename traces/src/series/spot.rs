@@ -147,7 +147,13 @@ fn unknown_column(column: &str, open_types: &BTreeSet<&String>) -> Problem {
     let in_header = open_types.iter().filter(|name| loose(column).contains(&loose(name)));
     let likeliest = in_header.max_by_key(|name| name.len()).or(open_types.first());
     let to_read = likeliest.map_or_default(|name| {
-        problem!("to read it as the supply of {name:?}, add {--columns=<prefix><spot_type>=<option>}, or ", name, spot_type = pasteable(name), prefix, option)
+        problem!(
+            "to read it as the supply of {name:?}, add {--columns=<prefix><spot_type>=<option>}, or ",
+            name,
+            spot_type = pasteable(name),
+            prefix,
+            option
+        )
     });
     problem!(
         UnclearColumn,

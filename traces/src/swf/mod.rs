@@ -34,10 +34,9 @@ use traces_model::finding::FindingKind;
 use traces_model::history::{ActEnd, Arrival, History, Start, TaskNumber};
 use traces_model::place::Place;
 use traces_model::submissions::{NEVER_STARTED, Run, Submission, Submissions, job_of_alike};
-use warnings::problem;
-
 use traces_tables::input::{InputFile, Text};
 use traces_tables::table::{Header, Row, Table};
+use warnings::problem;
 
 use self::asked::Asked;
 use self::header::Size;

@@ -156,7 +156,13 @@ impl Reading<'_> {
             for samples in containers.values_mut() {
                 for conflict in join_equal_times(samples) {
                     let earlier = self.place(conflict.earlier);
-                    let problem = problem!("{subject:?} has another usage at the same time, in line {earlier_line} of {earlier_file}; {--lenient=true} keeps the earlier row", subject = self.subjects.name(subject), earlier_line = earlier.line, earlier_file = earlier.file);
+                    let problem = problem!(
+                        "{subject:?} has another usage at the same time, in line {earlier_line} of {earlier_file}; \
+                         {--lenient=true} keeps the earlier row",
+                        subject = self.subjects.name(subject),
+                        earlier_line = earlier.line,
+                        earlier_file = earlier.file
+                    );
                     examiner.skip_if_lenient::<()>(Err(self
                         .place(conflict.later)
                         .field("time", problem)))?;

@@ -214,7 +214,11 @@ pub(super) fn wanted_duel<'p>(
         pairings.retain(|pairing| pairing.policy.is_custom(plan));
     }
     clearest(&pairings)
-        .ok_or_else(|| problem!(UnfitTrace, "no case has two policies whose runs have all finished, other than recorded schedules and runs with {--transform}"))?
+        .ok_or_else(|| problem!(
+            UnfitTrace,
+            "no case has two policies whose runs have all finished, other than recorded schedules and runs with \
+             {--transform}"
+        ))?
         .duel(wanted)
 }
 

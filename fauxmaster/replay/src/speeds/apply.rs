@@ -46,9 +46,7 @@ impl Speeds {
         history: &mut History,
     ) -> Result<(), Problem> {
         if history.has_steps() {
-            return Err(Problem::from(
-                "the work is in steps, so there are no recorded durations".to_owned(),
-            ));
+            return Err("the work is in steps, so there are no recorded durations".into());
         }
         if self.rows.keys().all(|row| row.machine_type.as_deref() != Some(machine_type)) {
             return Err(Problem::from(format!(

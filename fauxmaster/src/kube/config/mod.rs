@@ -22,6 +22,7 @@ mod wrapped;
 use std::fs;
 use std::path::Path;
 
+use fault::{Fault, Read, check_distinct, each, in_range};
 use scheduler::Policy;
 use scheduler::kube::fit::{self, ResourceWeight};
 use scheduler::kube::profile::Backoff;
@@ -29,8 +30,6 @@ use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
 use traces::input::{input_path, note_input};
 use warnings::problem;
-
-use fault::{Fault, Read, check_distinct, each, in_range};
 
 use crate::policy_files;
 

@@ -18,9 +18,11 @@ const MACHINES: Table = Table {
 
 pub(super) fn read(reader: &mut Reader<'_>, folder: &Path) -> Result<Vec<Machine>, TraceError> {
     let Some(file) = MACHINES.read(reader, folder)? else {
-        return Err(reader.source.error(
-            problem!(NoMachines, "the folder has no pai_machine_spec.tar.gz: add it, or state machines, as in {--cluster=16:cpu=96,ram=512Gi,gpu=8}"),
-        ));
+        return Err(reader.source.error(problem!(
+            NoMachines,
+            "the folder has no pai_machine_spec.tar.gz: add it, or state machines, as in \
+                 {--cluster=16:cpu=96,ram=512Gi,gpu=8}"
+        )));
     };
     let mut records = MACHINES.open(&file)?;
     let name = records.required_column("machine")?;
