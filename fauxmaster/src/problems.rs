@@ -1,11 +1,14 @@
 //! Turns any error of the laboratory into a [`Problem`], from which Python and studies take its code and its options.
 
 use std::error::Error;
+use std::fmt::Display;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use replay::Failure;
 use traces::TraceError;
-use warnings::{Problem, problem};
+use warnings::{Code, Problem, ToField, problem};
+
+use crate::CompactError;
 
 /// Returns an error with all its causes as one problem. On the command line, it reads as `{error:#}` does.
 #[must_use]
@@ -23,9 +26,17 @@ fn of_link(link: &(dyn Error + 'static)) -> Problem {
         error.clone().into()
     } else if let Some(Failure::Stopped(problem)) = link.downcast_ref() {
         problem.clone()
+    } else if let Some(error) = link.downcast_ref::<CompactError>() {
+        let is_allowance = matches!(error, CompactError::Allowance(_));
+        coded(if is_allowance { Code::BadValue } else { Code::UnfitTrace }, error)
     } else {
         link.to_string().into()
     }
+}
+
+/// Gives a code to an error that names no option.
+pub(crate) fn coded(code: Code, error: impl Display) -> Problem {
+    Problem::new(code, "{reason}", vec![("reason".into(), error.to_string().to_field())])
 }
 
 /// Says which option an error is about. Unlike a `context` of `anyhow`, this keeps the option as data.
@@ -110,7 +121,7 @@ pub fn problem_of_usage(error: &clap::Error) -> Problem {
 mod tests {
     use anyhow::Context;
     use clap::Args;
-    use warnings::{Code, Spelling};
+    use warnings::Spelling;
 
     use super::*;
     use crate::run::RunConfig;

@@ -24,9 +24,10 @@ use traces::reading::MachineForm;
 use traces::speeds::WorkUnit;
 use traces::stream::{Holding, Recording, Stream};
 use traces::{ReadOptions, Reading, Trace, TraceError};
-use warnings::{Warning, problem};
+use warnings::{Code, Warning, problem};
 
 pub(crate) use self::fewest::is_enough;
+use crate::problems::coded;
 
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
@@ -169,7 +170,7 @@ impl Work {
             );
         }
         if name.starts_with(Steady::PREFIX) {
-            let mut steady: Steady = name.parse().map_err(anyhow::Error::msg)?;
+            let mut steady: Steady = name.parse().map_err(|error| coded(Code::BadSource, error))?;
             ensure!(
                 reading.catalogue.is_none(),
                 problem!(
@@ -200,7 +201,7 @@ impl Work {
             let until_us = if spec.is_some() { of.until_us } else { u64::MAX };
             return Ok(Self { until_us, stream, ..Self::named(Arc::clone(trace), history, spec) });
         }
-        let mut spec: Spec = name.parse()?;
+        let mut spec: Spec = name.parse().map_err(|error| coded(Code::BadSource, error))?;
         spec.from = reading.join(&spec.from);
         let whole = HistoryOptions { until_us: u64::MAX, ..of };
         let from = Arc::new(TraceName::new(&spec.from));

@@ -55,7 +55,7 @@ def test_a_study_keeps_the_names_of_its_files(name):
 def test_options_are_named_by_their_keywords():
     assert "for 'usage_ratio'" in error_of(fm.replay, "jobs.csv", usage_ratio=(2, 2))
     assert "'no_such_option'" in error_of(fm.replay, "jobs.csv", no_such_option=1)
-    assert 'from_="soon"' in error_of(fm.replay, "jobs.csv", cluster=CLUSTER, from_="soon")
+    assert "from_ soon" in error_of(fm.replay, "jobs.csv", cluster=CLUSTER, from_="soon")
     assert 'for_="long"' in error_of(fm.replay, "jobs.csv", cluster=CLUSTER, for_="long")
 
 
@@ -93,6 +93,12 @@ def test_an_error_has_a_code_and_its_options():
     assert (error.code, error.options) == ("missing_option", ["migration_budget", "migrate"])
     error = raised_by(fm.replay, "jobs.csv", cluster=CLUSTER, for_="long")
     assert (error.code, error.options) == ("bad_value", ["for_"])
+    error = raised_by(fm.replay, "jobs.csv", cluster=CLUSTER, for_="0s")
+    assert (error.code, error.options) == ("bad_value", ["for_"])
+    assert raised_by(fm.replay, "jobs.csv", cluster=CLUSTER, policy="zz").code == "bad_value"
+    assert raised_by(fm.replay, "steady:0").code == "bad_source"
+    assert raised_by(fm.replay, "google-2011-t0").code == "unfit_trace"
+    assert raised_by(fm.study, run="zz", out="out").fields["field"] == "run"
     error = raised_by(fm.replay, "jobs.csv")
     assert (error.code, error.options) == ("inferable_machines", ["cluster"])
 
@@ -139,7 +145,7 @@ def test_sentences_name_only_options_that_exist():
 
 def test_no_error_of_a_run_names_an_option_as_plain_text():
     """Python and studies would not find such an option. Nor do they find a `Problem` that is a `context`."""
-    plain = re.compile(r'(?:\b(?:bail|ensure|anyhow)!|context)\([^;"]*"(?:[^"`]*[ (])?--[a-z{]')
+    plain = re.compile(r'(?:\b(?:bail|ensure|anyhow)!|context)\([^;"]*(?<!\[)"(?:[^"`]*[ (])?--[a-z{]')
     hidden = re.compile(r"context\((?:\|\| \{?)?\s*problem!")
     folders = [
         "fauxmaster/src/run",

@@ -57,7 +57,7 @@ def test_ctrl_c_ends_a_replay_by_name() -> None:
 def test_wrong_options_are_named() -> None:
     with pytest.raises(ValueError, match="after_eviction"):
         fm.replay(after_eviction="forget")
-    with pytest.raises(ValueError, match="warm_up 1h leaves out"):
+    with pytest.raises(ValueError, match='warm_up="1h" leaves out'):
         fm.replay(until="30m")
 
 

@@ -164,7 +164,7 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError>
         return Err(named.error(problem!(
             UnfitTrace,
             "its jobs come one after another and never were in the cell at once: use \
-             `fauxmaster replay`, or choose a moment with {--at} TIME or {--at=peak}"
+             `fauxmaster replay`, or choose a moment with {--at=TIME} or {--at=peak}"
         )));
     };
     let parse = || {

@@ -9,6 +9,7 @@ use traces_model::error::TraceError;
 use traces_model::extra_columns::ExtraColumns;
 use traces_model::history::stored::StoredHistory;
 use traces_model::history::{History, HistoryOptions};
+use warnings::problem;
 
 use crate::cache::{Cache, Files};
 use crate::format::{Format, Parents, Reader};
@@ -41,10 +42,11 @@ pub(crate) fn uncut(
 ) -> Result<Recording, TraceError> {
     let read = formats::of(source)?.history.ok_or_else(|| {
         let known = Format::all().iter().filter(|it| it.history.is_some()).map(|it| format!("`{}`", it.syntax));
-        source.error(format!(
-            "it does not say when its tasks came; these do: {}, `synthetic:DAYS`, and parts of them such as \
+        source.error(problem!(
+            UnfitTrace,
+            "it does not say when its tasks came; these do: {formats}, `synthetic:DAYS`, and parts of them such as \
              `part:200:google-2011-4h`",
-            known.collect::<Vec<_>>().join(", ")
+            formats = known.collect::<Vec<_>>().join(", ")
         ))
     })?;
     let parse = || {

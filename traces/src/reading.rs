@@ -197,8 +197,9 @@ pub(crate) fn time_us(option: &str, text: &str, begin_us: u64) -> Result<u64, Pr
     Reading::time_us(text, begin_us).ok_or_else(|| {
         problem!(
             BadValue,
-            "{given:--}: write a time on the trace's clock, such as 6h, or begin+6h",
-            given = format!("{option}={text}")
+            "{option:--} {text}: write a time on the trace's clock, such as 6h, or begin+6h",
+            option,
+            text
         )
     })
 }

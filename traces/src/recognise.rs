@@ -9,7 +9,7 @@ use traces_tables::input::{self, InputFile, listed};
 use traces_tables::mapped::{Opening, is_known};
 use traces_tables::records::Records;
 use traces_tables::rows::Layout;
-use warnings::Note;
+use warnings::{Note, problem};
 
 use crate::cache::Cache;
 use crate::format::{Format, Probe};
@@ -89,9 +89,17 @@ pub(crate) fn resolve(source: Source) -> Result<Source, TraceError> {
             let kind = if paths[0].is_dir() { ["DIR", "PATH"] } else { ["JOBS", "FILE"] };
             let is_candidate = |it: &&Format| kind.iter().any(|kind| it.syntax.contains(kind));
             let names = names(&ALL.iter().filter(is_candidate).collect::<Vec<_>>());
-            Err(named.error(format!("its format is not recognised; name one of {names}")))
+            Err(named.error(problem!(
+                UnknownFormat,
+                "its format is not recognised; name one of {formats}",
+                formats = names
+            )))
         }
-        [..] => Err(named.error(format!("its format may be any of {}; name one", names(&found)))),
+        [..] => Err(named.error(problem!(
+            UnknownFormat,
+            "its format may be any of {formats}; name one",
+            formats = names(&found)
+        ))),
     }
 }
 

@@ -410,9 +410,12 @@ pub(super) fn parse<T: DeserializeOwned>(
     prepare(fields).map_err(|mistake| error_in(file, &lines, mistake))?;
     let read = serde_path_to_error::deserialize(spec).map_err(|error| {
         let (field, problem) = (error.path().to_string(), error.into_inner().to_string());
-        let named = if field == "." { String::new() } else { format!("field `{field}`: ") };
+
         let problem = problem.replace("a sequence", "a list").replace("a map", "names with values");
-        anyhow!("{}{named}{problem}", place(lines.of(&field)))
+        match field.as_str() {
+            "." => anyhow!("{}{problem}", place(lines.of(&field))),
+            _ => error_in(file, &lines, Mistake { field, problem: problem.into() }),
+        }
     })?;
     Ok((read, lines))
 }

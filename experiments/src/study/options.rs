@@ -3,6 +3,7 @@
 use clap::{Arg, ArgAction, Args, FromArgMatches};
 use fauxmaster::run::RunConfig;
 use serde_json::{Value, json};
+use warnings::{Problem, problem};
 
 use super::file::{Mistake, Run, hint, mistake};
 
@@ -84,8 +85,8 @@ impl Known {
     }
 
     /// Says why a name is no option.
-    pub(super) fn unknown(&self, name: &str) -> String {
-        match name {
+    pub(super) fn unknown(&self, name: &str) -> Problem {
+        let reason = match name {
             "seed" | "seeds" => "a study names its seeds in `seeds`, beside `run`".to_owned(),
             _ if OF_OUTPUT.contains(&name) => {
                 format!("`{name}` is about the output of one run, and a study writes its own")
@@ -98,7 +99,8 @@ impl Known {
                 self.run.name(),
                 hint(name, self.all().map(|it| it.0))
             ),
-        }
+        };
+        problem!(UnknownOption, "{reason}", reason)
     }
 
     /// Returns the arguments that give an option a value. Null and false leave it out.

@@ -324,7 +324,8 @@ impl Run {
             begin_us < end_us,
             problem!(
                 BadValue,
-                "{source}: nothing happens between its beginning, at {begin}, and {--until}",
+                "{source}: nothing happens between its beginning, at {begin}, and {option:--}",
+                option = if self.trace_name.options().length.is_some() { "for" } else { "until" },
                 source = work.recording.source,
                 begin = TimeArg(Duration::from_micros(begin_us))
             )

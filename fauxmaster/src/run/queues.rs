@@ -42,7 +42,8 @@ impl RunConfig {
             let names = if readers.is_empty() {
                 problem!("a {--queue} that plans by run times")
             } else {
-                problem!("{--queue} {queues}", queues = readers.join(" or "))
+                let others: String = readers[1..].iter().flat_map(|name| [" or ", name]).collect();
+                problem!("{--queue=<first>}{others}", first = readers[0], others)
             };
             ensure!(
                 without == *self || queues.iter().any(|it| reads(readers, it)),

@@ -81,7 +81,7 @@ impl Run {
             self.rack_mtbf.is_none() || self.racks.is_some() || has_racks(&history.cell),
             problem!(
                 UnfitTrace,
-                "{--rack-mtbf} needs racks: add {--racks} N, or a column `rack` to the table of machines"
+                "{--rack-mtbf} needs racks: add {--racks=N}, or a column `rack` to the table of machines"
             )
         );
 

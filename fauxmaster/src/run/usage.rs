@@ -211,7 +211,7 @@ impl Run {
                 work.recording.usage.is_some(),
                 problem!(
                     UnfitTrace,
-                    "{option:--} needs usage, and the trace has none: add {--usage} FILE",
+                    "{option:--} needs usage, and the trace has none: add {--usage=FILE}",
                     option
                 )
             );
@@ -221,7 +221,7 @@ impl Run {
                 || work.recording.usage.as_ref().is_some_and(|usage| usage.has_curves()),
             problem!(
                 UnfitTrace,
-                "{--usage-clock=progress} needs a table of usage: add {--usage} FILE"
+                "{--usage-clock=progress} needs a table of usage: add {--usage=FILE}"
             )
         );
         ensure!(

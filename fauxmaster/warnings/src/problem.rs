@@ -339,6 +339,13 @@ mod tests {
     }
 
     #[test]
+    fn the_value_true_of_a_user_is_no_flag() {
+        let problem = problem!("{--cluster=<value>}: {--lenient=true}", value = "true");
+        assert_eq!(problem.to_string(), "--cluster true: --lenient");
+        assert_eq!(problem.text(Spelling::Python), r#"cluster="true": lenient=True"#);
+    }
+
+    #[test]
     fn a_sentence_may_name_only_its_fields() {
         assert!(names_only("{a} < {ab:?} {--x=<a>h} {--y}", &["ab", "a"]));
         for sentence in ["{ab}", "{--x=<b>}", "{}", "{a"] {

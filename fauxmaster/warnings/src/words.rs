@@ -36,25 +36,28 @@ pub enum Spelling {
 }
 
 impl Spelling {
-    /// Writes `NAME` or `NAME=VALUE`.
+    /// Writes `NAME`, `NAME=VALUE`, or the flag `NAME=true`.
     #[must_use]
     pub fn option(self, option: &str) -> String {
-        let (name, value) =
-            option.split_once('=').map_or((option, None), |(name, value)| (name, Some(value)));
-        // Python reserves these two words.
-        let keyword =
-            name.replace('-', "_") + if matches!(name, "from" | "for") { "_" } else { "" };
-        match (self, value) {
-            (Self::CommandLine, None | Some("true")) => format!("--{name}"),
-            (Self::CommandLine, Some(value)) => format!("--{name} {value}"),
-            (Self::Study, None) => format!("`{name}`"),
-            (Self::Study, Some(value)) if value.contains([',', ':']) => {
-                format!("`{name}: {value:?}`")
-            }
-            (Self::Study, Some(value)) => format!("`{name}: {value}`"),
-            (Self::Python, None) => keyword,
-            (Self::Python, Some("true")) => format!("{keyword}=True"),
-            (Self::Python, Some(value)) => format!("{keyword}={value:?}"),
+        match (self, option.split_once('=')) {
+            (Self::CommandLine, Some((name, "true"))) => self.option(name),
+            (Self::Python, Some((name, "true"))) => format!("{}=True", self.option(name)),
+            (_, Some((name, value))) => self.option_with(name, value),
+            (Self::CommandLine, None) => format!("--{option}"),
+            (Self::Study, None) => format!("`{option}`"),
+            // Python reserves these two words.
+            (Self::Python, None) if matches!(option, "from" | "for") => format!("{option}_"),
+            (Self::Python, None) => option.replace('-', "_"),
+        }
+    }
+
+    /// Writes an option with a value, which may be any text of a user.
+    fn option_with(self, name: &str, value: &str) -> String {
+        match self {
+            Self::CommandLine => format!("--{name} {value}"),
+            Self::Study if value.contains([',', ':']) => format!("`{name}: {value:?}`"),
+            Self::Study => format!("`{name}: {value}`"),
+            Self::Python => format!("{}={value:?}", self.option(name)),
         }
     }
 }
@@ -94,7 +97,10 @@ pub(crate) fn fill(sentence: &str, fields: &[Map<String, Value>], spelling: Spel
     for piece in pieces {
         let (placeholder, after) = piece.split_once('}').expect("a sentence closes its braces");
         if let Some(option) = placeholder.strip_prefix("--") {
-            text += &spelling.option(&with_fields(option, fields));
+            text += &match option.split_once('=').filter(|(_, value)| value.contains('<')) {
+                Some((name, value)) => spelling.option_with(name, &with_fields(value, fields)),
+                None => spelling.option(option),
+            };
         } else if let Some((singular, plural)) = placeholder.split_once('/') {
             text += if is_plural { plural } else { singular };
         } else {
@@ -118,8 +124,8 @@ pub(crate) fn fill(sentence: &str, fields: &[Map<String, Value>], spelling: Spel
 }
 
 /// Replaces each `<name>` in the value of an option by that field of the first warning.
-fn with_fields(option: &str, fields: &[Map<String, Value>]) -> String {
-    let mut pieces = option.split('<');
+fn with_fields(value: &str, fields: &[Map<String, Value>]) -> String {
+    let mut pieces = value.split('<');
     let mut text = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
         let (name, after) = piece.split_once('>').expect("an option closes its brackets");

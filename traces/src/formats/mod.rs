@@ -111,10 +111,8 @@ pub(crate) fn of(source: &Source) -> Result<&'static Format, TraceError> {
             .error(problem!(UnfitTrace, "{--slurm-conf} is for a table of jobs or an SWF log")));
     }
     if reading.tables && format.name != "google-2011" {
-        return Err(source.error(problem!(
-            UnfitTrace,
-            "{--tables} is for a folder that `replay --events` wrote"
-        )));
+        return Err(source
+            .error(problem!(UnfitTrace, "--tables is for a folder that `replay --events` wrote")));
     }
     Ok(format)
 }

@@ -56,7 +56,7 @@ pub(crate) fn without_format(source: &Source) -> TraceError {
             let hint = if looks_like_path {
                 ""
             } else {
-                "; the bundled traces are google-2011-4h and google-2011-t0, and --help lists the formats"
+                "; the bundled traces are google-2011-4h and google-2011-t0, and `fauxmaster replay --help` lists the formats"
             };
             let problem = format!("cannot read: {error}{hint}");
             TraceError::Unreadable { file: source.name.clone(), problem: problem.into() }

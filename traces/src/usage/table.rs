@@ -177,12 +177,13 @@ impl Reading<'_> {
             measured.add(subject, samples)
         })?;
         if measured.series.is_empty() {
-            let problem = format!(
-                "no row has the id or the service of a job of the trace, such as {}{}",
-                quoted(self.subjects.example()),
-                examiner.why_no_rows()
+            let problem = problem!(
+                UnfitTrace,
+                "no row has the id or the service of a job of the trace, such as {example:?}{reason}",
+                example = self.subjects.example(),
+                reason = examiner.why_no_rows()
             );
-            return Err(TraceError::Unreadable { file: name.to_owned(), problem: problem.into() });
+            return Err(TraceError::Unreadable { file: name.to_owned(), problem });
         }
 
         self.refuse_rows_within_services(&measured)?;

@@ -29,7 +29,7 @@ use scheduler::kube::profile::Backoff;
 use scheduler::kube::{Profile, Release};
 use serde_saphyr::UserMessageFormatter;
 use traces::input::{input_path, note_input};
-use warnings::problem;
+use warnings::{Code, problem};
 
 use crate::policy_files;
 
@@ -105,7 +105,7 @@ pub fn policy_by_name(name: &str) -> anyhow::Result<Policy> {
             policy.is_ok() || !name.contains(','),
             "{name}: one run takes one policy; a study (`experiments run`) compares several"
         );
-        return Ok(policy?);
+        return Ok(policy.map_err(|unknown| crate::problems::coded(Code::BadValue, unknown))?);
     };
     let prefix = name.split(':').next().unwrap_or_default();
     let release = prefix.strip_prefix("kube-").map_or(Some(Release::default()), Release::parse);

@@ -2,7 +2,7 @@
 
 use std::cell::OnceCell;
 
-use traces_model::error::{TraceError, quoted};
+use traces_model::error::TraceError;
 use warnings::{Problem, problem};
 
 use super::{Mapped, Mapping, Rival, SERIAL};
@@ -267,11 +267,13 @@ impl Mapping {
             (Some("serial"), _) if field.kind == Kind::Instant => mapped.unit = Some(SERIAL),
             (Some(unit), _) => {
                 let known = self.unit_names(field.kind);
-                let problem = format!(
-                    "{} is no unit of `{}{}`: {known}",
-                    quoted(unit),
-                    self.prefix,
-                    field.name
+                let problem = problem!(
+                    UnclearUnit,
+                    "{unit:?} is no unit of `{prefix}{name}`: {units}",
+                    unit,
+                    prefix = self.prefix,
+                    name = field.name,
+                    units = known
                 );
                 let wrong = || records.place().field(column, problem);
                 let mut shares = self.shares_of_request(field.kind).iter().copied();
