@@ -12,7 +12,7 @@ pub const MESSAGE_BYTE_COUNT_MAX: usize = 16 << 20;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Envelope {
     /// A message of raft.
-    Raft(Vec<u8>),
+    Raft(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Part of a snapshot.
     Chunk(Chunk),
     /// Acknowledgement of a part of a snapshot.
@@ -23,13 +23,14 @@ pub(crate) enum Envelope {
         number: u32,
     },
     /// A message for the owner of the node.
-    Owner(Vec<u8>),
+    Owner(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
 /// A part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Chunk {
     /// Raft's message, without the snapshot's data.
+    #[serde(with = "serde_bytes")]
     pub message: Vec<u8>,
     /// Index of the snapshot.
     pub index: u64,
@@ -40,6 +41,7 @@ pub(crate) struct Chunk {
     /// xxh3 hash of the snapshot's data.
     pub checksum: u64,
     /// Data of the part.
+    #[serde(with = "serde_bytes")]
     pub data: Vec<u8>,
 }
 
@@ -84,5 +86,31 @@ fn body(bytes: &[u8]) -> Result<&[u8], WireError> {
         Some((&FORMAT, rest)) => Ok(rest),
         Some((&format, _)) => Err(WireError::Format(format)),
         None => Err(WireError::Malformed),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Replicas of two releases talk to each other during an upgrade.
+    #[test]
+    fn bytes_are_written_after_their_count() {
+        let chunk = Chunk {
+            message: vec![200],
+            index: 1,
+            number: 2,
+            count: 3,
+            checksum: 4,
+            data: vec![255],
+        };
+        for (envelope, bytes) in [
+            (Envelope::Raft(vec![7, 200]), &[FORMAT, 0, 2, 7, 200][..]),
+            (Envelope::Chunk(chunk), &[FORMAT, 1, 1, 200, 1, 2, 3, 4, 1, 255]),
+            (Envelope::Owner(vec![128]), &[FORMAT, 3, 1, 128]),
+        ] {
+            assert_eq!(envelope.to_bytes(), bytes);
+            assert_eq!(Envelope::from_bytes(bytes).unwrap(), envelope);
+        }
     }
 }
