@@ -42,8 +42,15 @@ impl Noise {
 
     /// Returns bytes, as many as one of the counts says.
     fn bytes(&mut self, counts: [u64; 3]) -> Vec<u8> {
-        let count = counts[usize::try_from(self.below(3)).unwrap()];
-        (0..count).map(|_| u8::try_from(self.below(256)).unwrap()).collect()
+        let count = usize::try_from(counts[usize::try_from(self.below(3)).unwrap()]).unwrap();
+        // Eight bytes a step, because test programs are not optimised.
+        let mut bytes = Vec::with_capacity(count + 8);
+        while bytes.len() < count {
+            self.below(1);
+            bytes.extend_from_slice(&(self.0 ^ (self.0 >> 32)).to_le_bytes());
+        }
+        bytes.truncate(count);
+        bytes
     }
 }
 

@@ -54,7 +54,7 @@ impl<'a> Records<'a> {
             #[cfg(not(feature = "parquet"))]
             {
                 drop(bytes);
-                return Err(unreadable(crate::rows::NO_PARQUET.to_owned()));
+                return Err(unreadable(crate::rows::NO_PARQUET.into()));
             }
         } else {
             let text = file.text()?;

@@ -22,8 +22,8 @@ pub(super) struct Record {
     /// Text of the fields of a line that contains quotes, with the quotes removed.
     unquoted: Vec<u8>,
     is_unquoted: bool,
-    /// Parser for lines that contain quotes.
-    reader: Reader,
+    /// Parser for lines that contain quotes. It is built at the first one, because most tables have none and building is slow.
+    reader: Option<Reader>,
 }
 
 /// The error for a quote that opens a field and is not closed on the same line.
@@ -32,10 +32,8 @@ pub(super) struct OpenQuote;
 
 impl Record {
     pub(super) fn new(delimiter: u8) -> Self {
-        let terminator = Terminator::Any(b'\n');
-        let reader = ReaderBuilder::new().delimiter(delimiter).terminator(terminator).build();
         let (fields, unquoted) = (Vec::new(), Vec::new());
-        Self { delimiter, fields, unquoted, is_unquoted: false, reader }
+        Self { delimiter, fields, unquoted, is_unquoted: false, reader: None }
     }
 
     pub(super) fn delimiter(&self) -> u8 {
@@ -80,14 +78,20 @@ impl Record {
     fn unquote(&mut self, line: &[u8]) -> Result<(), OpenQuote> {
         self.is_unquoted = true;
         self.fields.clear();
-        self.reader.reset();
+        let reader = self.reader.get_or_insert_with(|| {
+            ReaderBuilder::new()
+                .delimiter(self.delimiter)
+                .terminator(Terminator::Any(b'\n'))
+                .build()
+        });
+        reader.reset();
         // Each byte of the line yields at most one byte and at most one end of a field.
         self.unquoted.resize(line.len() + 1, 0);
         let mut ends = vec![0; line.len() + 1];
-        let (_, _, length, count) = self.reader.read_record(line, &mut self.unquoted, &mut ends);
+        let (_, _, length, count) = reader.read_record(line, &mut self.unquoted, &mut ends);
         // A line feed ends the record, unless a quote is still open.
         let (end, _, _, last) =
-            self.reader.read_record(b"\n", &mut self.unquoted[length..], &mut ends[count..]);
+            reader.read_record(b"\n", &mut self.unquoted[length..], &mut ends[count..]);
         let mut from = 0;
         for end in &ends[..count + last] {
             self.fields.push(from..*end);
