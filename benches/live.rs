@@ -22,7 +22,7 @@ const MOVED_COUNT: usize = 1000;
 fn options() -> PassOptions<'static> {
     let policy = Policy::by_name("borg-hybrid").expect("a built-in policy");
     PassOptions {
-        queue: policy.queue,
+        queue: policy.order_in_cell(),
         policy,
         seed: 7,
         speed: Speed::default(),

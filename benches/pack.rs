@@ -27,7 +27,7 @@ fn pack_by_policy(criterion: &mut Criterion) {
     for policy in policies() {
         let name = policy.name().to_owned();
         let options = PassOptions {
-            queue: policy.queue,
+            queue: policy.order_in_cell(),
             policy,
             seed: 7,
             speed: Speed::default(),

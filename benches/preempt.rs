@@ -185,7 +185,7 @@ fn cpu_taken(snapshot: &Snapshot<'_>) -> f64 {
 fn options() -> PassOptions<'static> {
     let policy = Policy::by_name("borg-hybrid").expect("a built-in policy");
     PassOptions {
-        queue: policy.queue,
+        queue: policy.order_in_cell(),
         policy,
         seed: 7,
         speed: Speed::default(),

@@ -15,7 +15,8 @@ const PROCESSOR_COUNT: u32 = 128;
 fn measure(criterion: &mut Criterion, name: &str, trace: &str, options: &str) {
     let words = ["--trace", trace].into_iter().chain(options.split(' '));
     let matches = Command::Replay.parser().get_matches_from(words);
-    let setup = Setup::new(Command::Replay, &matches, false).expect("the options go together");
+    let setup = Setup::new(Command::Replay, &matches, false, Default::default())
+        .expect("the options go together");
     let input = setup.read().expect("the trace is sound");
     let replay = || setup.run(&input, 1, None, &mut ()).expect("the replay ends");
     let numbers = replay().numbers;

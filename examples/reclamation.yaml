@@ -1,6 +1,6 @@
 title: What overcommitment saves, and what it costs
 about: >
-  The fewest machines for three hours of one part of Google's cell. Each system has its own queue order.
+  The fewest machines for three hours of one part of Google's cell.
   The bundled trace has no usage, so usage is a model of Google's usage sample.
 run: replay
 options:
@@ -8,7 +8,6 @@ options:
   until: 3h
   warm-up: 30m
   start: empty
-  queue: policy
   spread-services: true
   racks: 10
   usage: model

@@ -1,7 +1,7 @@
 title: Machines by the ratio of reservation to limit
 about: Compactions of the bundled Google snapshot. docs/reference/packing.md gives the source of each ratio.
 run: compact
-options: { trace: google-2011-t0, policy: borg-hybrid, queue: policy, trials: 1 }
+options: { trace: google-2011-t0, policy: borg-hybrid, queue: round-robin, trials: 1 }
 vary:
   reservation:
     no reclamation: { accounting: limits }

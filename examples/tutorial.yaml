@@ -2,10 +2,8 @@ title: Placement under load
 run: replay
 options:
   trace: part:300:google-2011-4h
-  start: empty
-  accounting: limits
 vary:
-  policy: [shape-fit-2, borg-hybrid, kube-1.34, random-fit]
+  policy: [least-loss, borg-hybrid, kube-1.34, random-fit]
   offered-load: [0.85, 0.9, 0.95, 1]
 seeds: 10
 labels:

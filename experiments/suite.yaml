@@ -2,7 +2,7 @@
 # A change to a case raises the version: only scorecards of one version can be compared.
 title: Placement and preemption without reclamation
 about: >-
-  All policies get identical requests and a FIFO queue. Borg's resource reclamation is turned off (docs/results.md
+  All policies get identical requests and the same queue. Borg's resource reclamation is turned off (docs/results.md
   measures its effect). borg-hybrid is our reconstruction of Borg's unpublished scoring function. kube-1.34 is
   Kubernetes' default profile, which uses LeastAllocated.
   Services are spread over machines and over ten racks, which Kubernetes sees as zones. GPU nodes are tainted.

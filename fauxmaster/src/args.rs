@@ -150,14 +150,14 @@ impl AccountingName {
 /// How tasks are placed.
 #[derive(Args, Clone, Debug)]
 pub struct PolicyArgs {
-    /// Placement policy: shape-fit-2 (recommended), least-loss, kube-1.34, or more from `fauxmaster policies`.
+    /// Placement policy: least-loss, borg-hybrid, kube-1.34, or more from `fauxmaster policies`.
     ///
     /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. `kube:PATH#SCHEDULER` selects the profile
     /// by its scheduler name, and `kube-1.34:PATH` selects the Kubernetes version.
     ///
     /// In `fauxmaster pack` and `fauxmaster replay`, `kube-binary:PATH[,config=FILE][,record=FILE][,timeout=30s]`
     /// runs a real kube-scheduler.
-    #[arg(long, value_name = "POLICY", default_value = "borg-hybrid")]
+    #[arg(long, value_name = "POLICY", default_value = crate::run::POLICY)]
     pub policy: String,
     /// How tasks count against a machine's capacity.
     #[arg(long, value_enum, default_value_t = AccountingName::Limits)]
@@ -168,9 +168,9 @@ pub struct PolicyArgs {
     /// usage sample of Google's 2011 trace (clusterdata-2011-2).
     #[arg(long, value_name = "cpu=C,ram=R", default_value = "cpu=0.27,ram=0.79")]
     pub usage_ratio: RatioArg,
-    /// Order in which tasks of equal priority are scheduled.
-    #[arg(long, value_enum, default_value_t = QueueName::Policy)]
-    pub queue: QueueName,
+    /// Order in which tasks of equal priority are scheduled [default: fifo]
+    #[arg(long, value_enum)]
+    pub queue: Option<QueueName>,
     /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -202,7 +202,8 @@ pub struct PolicyArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum QueueName {
-    /// Use the placement policy's default order.
+    /// The order that the policy has in a live cell. Only stored runs of release 0.6 have this.
+    #[value(skip)]
     Policy,
     /// Users take turns, one task each.
     RoundRobin,
@@ -219,12 +220,13 @@ impl QueueName {
     }
 }
 
-impl From<QueueName> for QueueChoice {
-    fn from(name: QueueName) -> Self {
+impl From<Option<QueueName>> for QueueChoice {
+    fn from(name: Option<QueueName>) -> Self {
         match name {
-            QueueName::Policy => QueueChoice::Policy,
-            QueueName::RoundRobin => QueueChoice::Order(QueueOrder::RoundRobin),
-            QueueName::Fifo | QueueName::LargestFirst => QueueChoice::Order(QueueOrder::Fifo),
+            None => QueueChoice::Policy,
+            Some(QueueName::Policy) => QueueChoice::OfCell,
+            Some(QueueName::RoundRobin) => QueueChoice::Order(QueueOrder::RoundRobin),
+            Some(QueueName::Fifo | QueueName::LargestFirst) => QueueChoice::Order(QueueOrder::Fifo),
         }
     }
 }
@@ -253,7 +255,7 @@ impl PolicyArgs {
     /// If there is no such policy, its configuration file is wrong, or it cannot honour an option.
     pub fn policy(&self, custom: Option<Policy>) -> anyhow::Result<Policy> {
         let policy = choose_policy(&self.policy, self.sample, custom)?;
-        let is_largest_first = self.queue == QueueName::LargestFirst;
+        let is_largest_first = self.queue == Some(QueueName::LargestFirst);
         exclude_order(&policy, is_largest_first)?;
         Ok(if is_largest_first { policy.in_order(Ordering::LargestFirst) } else { policy })
     }

@@ -89,7 +89,7 @@ impl Checkpoint {
         Ok(self.open()?.is_some_and(|(header, _)| header.version != STREAMED_VERSION))
     }
 
-    /// Does the same as [`Checkpoint::read`] for a run on this work.
+    /// Does the same as [`Checkpoint::read`] for a [settled](Run::settled) run on this work.
     pub(crate) fn read_of(&mut self, run: &Run, work: &Work) -> anyhow::Result<Option<Paused>> {
         self.options = key_of(run)?;
         self.options[TRACE_HASH] = work.recording.sha256.as_str().into();
@@ -105,8 +105,7 @@ impl Checkpoint {
         let config = config.with_context(|| {
             format!("`{}` has options that this program does not know", self.path.display())
         })?;
-        let policy = config.policy_name().to_owned();
-        let mut theirs = key_of(&config.unchecked(&[policy]).with_policy(run.policy_name()))?;
+        let mut theirs = key_of(&config.unchecked().with_policy(run.policy_name()))?;
         for name in ["policy", TRACE_HASH, POLICY_FILE] {
             theirs[name] = stored[name].clone();
         }

@@ -16,9 +16,11 @@ use crate::workload::{self, Tied};
 /// The order of the queue within a priority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum QueueChoice {
-    /// The policy's own order.
+    /// The order of submission, unless a custom policy has set its own.
     #[default]
     Policy,
+    /// The order that the policy has in a live cell.
+    OfCell,
     /// This order, whatever the policy.
     Order(QueueOrder),
 }
@@ -29,6 +31,7 @@ impl QueueChoice {
     pub fn for_policy(self, policy: &Policy) -> QueueOrder {
         match self {
             Self::Policy => policy.queue,
+            Self::OfCell => policy.order_in_cell(),
             Self::Order(order) => order,
         }
     }

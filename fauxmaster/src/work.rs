@@ -3,9 +3,10 @@
 mod fewest;
 mod load;
 mod streamed;
+mod survey;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, bail, ensure};
 use replay::fewest::HarmLimits;
@@ -28,6 +29,7 @@ use warnings::{Code, Warning, problem};
 
 pub(crate) use self::fewest::is_enough;
 use crate::problems::coded;
+use crate::run::Edition;
 
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
@@ -71,6 +73,9 @@ pub struct Work {
     pub(crate) harm_limits: HarmLimits,
     /// The hash of the trace with the usage that only metrics see; empty if there is no such usage.
     pub(crate) usage_sha256: String,
+    /// The edition of the run that has read it, which defines the offered load.
+    pub(crate) edition: Edition,
+    survey: OnceLock<survey::Survey>,
 }
 
 fn is_generated(trace: &TraceName) -> bool {
@@ -124,6 +129,8 @@ impl Work {
             rack_count: None,
             harm_limits: HarmLimits::default(),
             usage_sha256: String::new(),
+            edition: Edition::Current,
+            survey: OnceLock::new(),
         }
     }
 
@@ -415,14 +422,6 @@ impl Work {
             && (load.value / wanted - 1.0).abs() > 0.01
         {
             report.warnings.push(Warning::OfferedLoadMissed { load: load.value, wanted });
-        }
-        let tail_s = report.end_s - self.own_end_us.unwrap_or(self.window_us().1) as f64 / 1e6;
-        let is_averaged = self
-            .scenario
-            .averages_end_us
-            .is_none_or(|end_us| end_us as f64 / 1e6 <= report.begin_s + report.warm_up_s);
-        if is_averaged && tail_s > (report.end_s - report.begin_s) / 4.0 {
-            report.warnings.push(Warning::LongTail { hours: tail_s / 3600.0 });
         }
         // A search ends at the edge of overload, and a batch queue is there to absorb it.
         let is_of_a_log = self.scenario.is_recorded && !self.recording.log.starts.is_empty();

@@ -198,11 +198,11 @@ impl Replays {
         let types = distinct(work.recording.cell.machines.iter().map(cell::Machine::machine_type));
         let machine_types = types.into_iter().map(str::to_owned).collect();
 
-        let mut prepared = work.clone();
-        let best_fit =
-            run.prepare(&mut prepared, run.options(Some(Policy::by_name("best-fit")?))?)?;
+        let best_fit = Policy::by_name("best-fit")?;
+        let (run, mut prepared) = (run.settled(&work, &best_fit)?, work.clone());
+        let best_fit = run.prepare(&mut prepared, run.options(Some(best_fit))?)?;
         // A drain ends when nothing runs, so an agent could end its episode early by placing nothing.
-        let end_us = if run.drain {
+        let end_us = if run.drains() {
             Some((prepared.replay(&best_fit, &mut (), false, None)?.end_s * 1e6) as u64)
         } else {
             None
@@ -234,10 +234,9 @@ impl Replays {
         let work = Arc::clone(&self.work);
         let Self { machine_count, end_us, .. } = *self;
         Episode::begin(Spaces { machine_count, ahead }, true, move |policy, mut agent| {
-            let options = run.options(Some(policy))?;
             let mut work = Work::clone(&work);
             work.draw_jobs(run.seed)?;
-            run.prepare_for(&mut work, std::slice::from_ref(&options))?;
+            let options = run.prepare_for(&mut work, run.options(Some(policy))?)?;
             ensure!(
                 row_count(&work) <= machine_count,
                 "the options give this episode more than the {machine_count} machines of the action space"

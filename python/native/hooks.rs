@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cell::TaskId;
 use fauxmaster::kube::config::policy_by_name;
-use fauxmaster::run::{Feature, exclude};
+use fauxmaster::run::{Edition, Feature, exclude};
 use numpy::{Element, PyArray1, PyArrayMethods};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -22,7 +22,8 @@ use crate::options::wrong;
 /// A policy's methods, as `_hooks.Bound` has them.
 #[derive(FromPyObject)]
 pub(crate) struct Methods {
-    base: String,
+    /// `None` if the class names none.
+    base: Option<String>,
     /// Its `score` or `plan`.
     pub judge: Option<Py<PyAny>>,
     /// Whether its `score` takes the base policy's scores.
@@ -96,10 +97,16 @@ impl Methods {
     }
 
     /// Returns the base with these hooks. `judged` is the policy that asks `function` for machines.
-    pub(crate) fn policy(&self, mut judged: Policy, function: &Arc<Function>) -> PyResult<Policy> {
+    pub(crate) fn policy(
+        &self,
+        mut judged: Policy,
+        function: &Arc<Function>,
+        edition: Edition,
+    ) -> PyResult<Policy> {
         let name = judged.name().to_owned();
         let bad_base = |problem: &str| PyValueError::new_err(format!("{name}.base: {problem}"));
-        let base = policy_by_name(&self.base).map_err(|error| bad_base(&format!("{error:#}")))?;
+        let base = policy_by_name(self.base.as_deref().unwrap_or(edition.policy()))
+            .map_err(|error| bad_base(&format!("{error:#}")))?;
         if base.is_own() {
             return Err(bad_base("it is not built in: inherit from a custom policy instead"));
         }
@@ -115,7 +122,10 @@ impl Methods {
         if self.at_events {
             hooks = hooks.at_events();
         }
-        judged.queue = base.queue;
+        judged = judged.with_queue_of(&base);
+        if edition == Edition::Current {
+            judged = judged.with_losses_of(&base);
+        }
         for name in self.places.keys() {
             let it = Method {
                 name: name.clone(),

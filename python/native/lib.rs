@@ -58,6 +58,9 @@ mod _native {
     use pyo3::prelude::*;
 
     #[pymodule_export]
+    const DEFAULT_POLICY: &str = fauxmaster::run::POLICY;
+
+    #[pymodule_export]
     use crate::cell::Cell;
     #[pymodule_export]
     use crate::commands::run_program;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use fauxmaster::run::Edition;
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use scheduler::Policy;
@@ -91,9 +92,14 @@ impl Wish {
 
     /// Returns the policy that asks a judge.
     pub(crate) fn policy(&self, judge: &Arc<Function>) -> PyResult<Policy> {
+        self.policy_of(judge, Edition::Current)
+    }
+
+    /// Does the same for a study, which may have the defaults of an earlier release.
+    pub(crate) fn policy_of(&self, judge: &Arc<Function>, edition: Edition) -> PyResult<Policy> {
         let judged = Policy::judged(self.name.clone(), "a Python function", judge.clone());
         let policy = match &self.methods {
-            Some(methods) => methods.policy(judged, judge)?,
+            Some(methods) => methods.policy(judged, judge, edition)?,
             None => judged,
         };
         // The `Onlooker` of a replay tells the function.

@@ -38,7 +38,7 @@ pub(crate) struct Replayed {
     /// Compressed CSV by the name of the table.
     tables: BTreeMap<&'static str, Vec<u8>>,
     extra_columns: Vec<PackedColumn>,
-    /// The warnings about a custom policy, which Python raises.
+    /// The warnings, which Python raises.
     warnings: Vec<String>,
 }
 
@@ -171,11 +171,7 @@ impl<'a> Onlooker<'a> {
             refused: names,
             tables: tables.map(|(name, rows)| (name, rows.finish())).collect(),
             extra_columns: extra.map(Extra::packed).unwrap_or_default(),
-            warnings: warnings
-                .iter()
-                .filter(|warning| warning.is_about_custom_policy())
-                .map(text)
-                .collect(),
+            warnings: warnings.iter().map(text).collect(),
         })
     }
 }

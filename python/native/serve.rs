@@ -61,7 +61,8 @@ pub(crate) fn serve_until(
     let plan = |batch: Batch, mirror: &Mirror, now| {
         batch.plan(|mut snapshot, tasks, options| {
             snapshot.set_timeline(Arc::new(RwLock::new(mirror.timeline(now))));
-            let options = PassOptions { policy: policy.clone(), queue: policy.queue, ..*options };
+            let options =
+                PassOptions { policy: policy.clone(), queue: policy.order_in_cell(), ..*options };
             let plan = scheduler::pass_on(snapshot, tasks, &options);
             plan.assignments.into_iter().map(|it| (it, Choice::BestScore)).collect()
         })

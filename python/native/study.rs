@@ -148,7 +148,9 @@ impl Embedded {
         let mut onlooker = Onlooker::new(meter, judge.as_deref(), clock)
             .with_records(self.loaded().interpreter.metrics_key.is_some());
         let result = match &judge {
-            Some(judge) => judge.run(|| run(Some(wish.policy(judge)?), &mut onlooker))?,
+            Some(judge) => {
+                judge.run(|| run(Some(wish.policy_of(judge, call.edition)?), &mut onlooker))?
+            }
             None => run(None, &mut onlooker),
         };
         let Ok(mut measured) = result else { return Ok(result) };
@@ -247,6 +249,7 @@ impl Host for Embedded {
                 policy: name,
                 parameters: &serde_json::Map::new(),
                 is_replay,
+                edition: Default::default(),
                 reads: &Mutex::default(),
             },
             run,

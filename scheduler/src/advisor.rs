@@ -45,7 +45,7 @@ impl Advisor {
         Ok(Self {
             options: PassOptions {
                 policy: policy.for_advice()?,
-                queue: policy.queue,
+                queue: policy.order_in_cell(),
                 seed,
                 speed,
                 pending_limit: None,

@@ -22,6 +22,12 @@ pub struct Traits {
     pub has_workload_file: bool,
     /// Whether it is the recording of a Kubernetes cluster.
     pub is_kube_recording: bool,
+    /// Whether it has the format of Google's tables of 2019, as exports have.
+    pub is_google_2019: bool,
+    /// Whether it is the history of a Slurm cluster.
+    pub is_of_slurm: bool,
+    /// Whether one of our generators makes its jobs and its machines.
+    pub is_generated: bool,
 }
 
 /// Returns the traits of a source, or of the trace that it is a part of. One that cannot be read has none.
@@ -41,14 +47,14 @@ pub(crate) fn traits_of(named: &Source) -> Traits {
             is_google_2011,
             is_job_table,
             is_job_log: is_job_table,
-            has_decisions: false,
             has_workload_file: true,
-            is_kube_recording: false,
+            ..Traits::default()
         };
     }
     let is_google_2011 = matches!(&*named.format, "google-2011" | "google-2011-4h");
     let is_kube_recording = named.format == manifests::recording::FORMAT.name;
-    let is_google = is_google_2011 || named.format == "google-2019";
+    let is_google_2019 = named.format == "google-2019";
+    let is_google = is_google_2011 || is_google_2019;
     Traits {
         is_google_2011,
         is_job_table: formats::of(named).is_ok_and(|it| it.is_job_table),
@@ -57,6 +63,9 @@ pub(crate) fn traits_of(named: &Source) -> Traits {
             && named.reading.from.is_none(),
         has_workload_file: false,
         is_kube_recording,
+        is_google_2019,
+        is_of_slurm: named.format == "sacct",
+        is_generated: named.format == "generated",
     }
 }
 

@@ -2,7 +2,6 @@ run: replay
 options:
   trace: kube-history:examples/kube-history/shop.jsonl.gz
   sample-every: 10s
-  queue: policy # each scheduler keeps its own queue, as in a real cluster
 vary:
   scheduler:
     recorded: { recorded: true }

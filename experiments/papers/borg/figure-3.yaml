@@ -1,12 +1,19 @@
 title: "Figure 3: evictions by cause"
 run: replay
-options: { trace: google-2011-4h, queue: policy, average-until: end }
+options:
+  trace: google-2011-4h
+  warm-up: 1h
+  start: recorded
+  after-eviction: continue
+  pass-every: 1s
+  spread-services: false
+  average-until: end
 vary:
   scheduler:
     recorded: { recorded: true }
-    CPU 27 %, RAM 79 %: { policy: borg-hybrid, usage-ratio: "cpu=0.27,ram=0.79" }
-    CPU 75 %, RAM 73 %: { policy: borg-hybrid, usage-ratio: "cpu=0.75,ram=0.73" }
-    CPU 85 %, RAM 88 %: { policy: borg-hybrid, usage-ratio: "cpu=0.85,ram=0.88" }
+    CPU 27 %, RAM 79 %: { policy: borg-hybrid, queue: round-robin, usage-ratio: "cpu=0.27,ram=0.79" }
+    CPU 75 %, RAM 73 %: { policy: borg-hybrid, queue: round-robin, usage-ratio: "cpu=0.75,ram=0.73" }
+    CPU 85 %, RAM 88 %: { policy: borg-hybrid, queue: round-robin, usage-ratio: "cpu=0.85,ram=0.88" }
 seeds: 3
 quick: { options: { trace: "part:1000:google-2011-4h" }, seeds: 2 }
 figures:

@@ -3,7 +3,7 @@ run: compact
 options:
   trace: google-2011-t0
   policy: borg-hybrid
-  queue: policy
+  queue: round-robin
   accounting: reclaimed
   usage-ratio: cpu=0.27,ram=0.79
   trials: 1

@@ -1,6 +1,6 @@
 title: "Figure 8: requested resources"
 run: pack
-options: { trace: google-2011-t0, queue: policy }
+options: { trace: google-2011-t0, policy: borg-hybrid, queue: round-robin }
 # Requests do not depend on a seed.
 seeds: 1
 quick: { options: { trace: "part:1000:google-2011-t0" } }

@@ -8,7 +8,10 @@ options:
   warm-up: 0s
   usage-ratio: cpu=0.27,ram=0.79
   policy: borg-hybrid
-  queue: policy
+  start: recorded
+  after-eviction: continue
+  pass-every: 1s
+  spread-services: false
   average-until: end
   schedulers: 1
   service-decision-time: "job=${t_job},task=5ms"

@@ -9,7 +9,10 @@ options:
   usage-ratio: cpu=0.27,ram=0.79
   until: 70m
   policy: random-fit
-  queue: policy
+  start: recorded
+  after-eviction: continue
+  pass-every: 1s
+  spread-services: false
   average-until: end
   decision-time: job=0.1s,task=5ms
 vary:

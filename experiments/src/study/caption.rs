@@ -43,7 +43,8 @@ fn values(
     let shows_level = is_variable(&study.study, name);
     let one = |&configuration: &usize| {
         let level = || Some(study.design.level(configuration, factor?).to_owned());
-        let of_option = known.value(name, study.shown_arguments(configuration));
+        let of_option =
+            known.value(name, study.shown_arguments(configuration), &study.requests[configuration]);
         let whole = of_option.filter(|_| !shows_level).or_else(level)?;
         let value = match part {
             Some(part) => {

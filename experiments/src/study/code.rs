@@ -41,6 +41,8 @@ pub struct Call<'a> {
     pub parameters: &'a Map,
     /// Whether the run is a replay.
     pub is_replay: bool,
+    /// The edition of the study, which has the base of a policy that names none.
+    pub edition: fauxmaster::run::Edition,
     /// The host adds the files that the code reads.
     pub reads: &'a Mutex<Reads>,
 }

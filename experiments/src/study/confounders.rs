@@ -1,5 +1,5 @@
-//! The settings in which compared runs differ, although their options do not ask for that. A policy may bring its own queue
-//! order, for example, and a trace its own accounting.
+//! The settings in which compared runs differ, although their options do not ask for that. A policy brings its rule of
+//! preemption, for example, and a trace its own discipline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ pub(super) struct Confounder {
     pub option: String,
     /// Each value with the positions of the requests that have it.
     pub values: BTreeMap<String, BTreeSet<usize>>,
-    /// Whether the user has set the option to a value that leaves it to the policies, as `queue: policy` does.
+    /// Whether the user has set the option to a value that leaves it to the policies, as `preemption: policy` does.
     pub is_accepted: bool,
 }
 
@@ -37,9 +37,7 @@ pub(super) fn among(requests: &[Request], lab: &Lab<'_>) -> Vec<Confounder> {
                 Some(Some(Some(value))) => value,
                 Some(None) => OFF,
             };
-            let is_own = |argument: &&String| {
-                option_of(argument) == option && !request.defaults.contains(argument)
-            };
+            let is_own = |argument: &&String| option_of(argument) == option;
             let arguments = request.arguments.iter().filter(is_own).collect();
             by_arguments
                 .entry(arguments)
@@ -78,13 +76,9 @@ impl Confounder {
 
     /// Says how to give all runs one value.
     pub(super) fn cure(&self) -> String {
-        let has = |value: &str| self.values.contains_key(value);
         let value = match self.option.as_str() {
             "queue" => ": fifo",
-            // Kubernetes' policies accept no other rule.
-            "preemption" if has("kubernetes") => ": kubernetes",
-            "preemption" => ": borg",
-            _ if has("on") => ": true",
+            _ if self.values.contains_key("on") => ": true",
             _ => "",
         };
         format!("set `{}{value}` for all runs", self.option)

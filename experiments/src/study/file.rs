@@ -385,8 +385,10 @@ pub struct Source {
     pub(super) study: Study,
     /// The field `version`, which only [`stored`](super::stored) reads.
     pub(super) version: Option<Value>,
-    /// The values that replace the defaults of studies, as in [`Planned`](super::plan::Planned).
-    pub(super) defaults: Map,
+    /// The release whose defaults the study has.
+    pub(super) edition: fauxmaster::run::Edition,
+    /// As in [`Planned`](super::plan::Planned).
+    pub(super) is_of_version_2: bool,
     lines: Lines,
     /// The field of that file from which the study was made, if it is not the whole.
     within: Option<String>,
@@ -466,7 +468,8 @@ impl Source {
             text,
             study,
             version,
-            defaults: Map::new(),
+            edition: Default::default(),
+            is_of_version_2: false,
             lines,
             within: None,
             path: None,

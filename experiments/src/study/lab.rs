@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
 use fauxmaster::measure::observe::{Observer, Stage};
-use fauxmaster::measure::settings::{Settings, comparable_defaults, settings_of};
+use fauxmaster::measure::settings::{Settings, settings_of};
 use fauxmaster::measure::{Input, Measured, Setup, program_hash};
 use fauxmaster::problems::{problem_of, problem_of_usage};
-use fauxmaster::run::Run as Replay;
+use fauxmaster::run::{Edition, Run as Replay};
 use scheduler::Policy;
 use serde::{Deserialize, Serialize};
 use traces::input::{Substitute, with_inputs};
@@ -21,7 +21,7 @@ use super::code::Call;
 use super::file::{Map, Run};
 use super::host::{Host, WithPolicy};
 use super::inputs::{FRAMES, copies_in, frames_in};
-use super::options::written;
+
 use super::plan::Plan;
 use super::reads::Reads;
 use super::report::Manifest;
@@ -43,11 +43,22 @@ pub(crate) struct Request {
     /// The values that the study gives to parameters of a custom policy.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub parameters: Map,
-    /// Those of the arguments that are defaults of studies, which the author has not written.
+    /// The release whose defaults the study has.
+    #[serde(default = "Edition::unnamed")]
+    pub edition: Edition,
+    /// The arguments that state all other settings. The plans of release 0.6 lack them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub defaults: Vec<String>,
+    pub settings: Vec<String>,
     /// SHA-256 of the resolved options, the trace, the program, and the user's code with its parameters.
     pub hash: String,
+}
+
+/// What all configurations of a study share.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Kind {
+    pub run: Run,
+    pub resample: bool,
+    pub edition: Edition,
 }
 
 impl Request {
@@ -158,7 +169,8 @@ pub(super) struct Lab<'h> {
     pub substitute: Substitute,
     /// The input files of all requests.
     files: Mutex<BTreeSet<PathBuf>>,
-    parsers: [OnceLock<Mutex<clap::Command>>; Run::ALL.len()],
+    /// By edition and command.
+    parsers: [[OnceLock<Mutex<clap::Command>>; Run::ALL.len()]; 2],
     inputs: Mutex<BTreeMap<String, Reading>>,
     /// What readers have said, which parts of one trace repeat.
     told: Mutex<BTreeSet<String>>,
@@ -221,11 +233,16 @@ impl<'h> Lab<'h> {
         lock(&self.files).clone()
     }
 
-    fn setup(&self, run: Run, arguments: &[String], resample: bool) -> anyhow::Result<Setup> {
-        let parser = self.parsers[run as usize].get_or_init(|| Mutex::new(run.command().parser()));
+    pub(super) fn setup(
+        &self,
+        Kind { run, resample, edition }: Kind,
+        arguments: &[String],
+    ) -> anyhow::Result<Setup> {
+        let parser = self.parsers[edition as usize][run as usize]
+            .get_or_init(|| Mutex::new(run.command().parser_of(edition)));
         let matches = lock(parser).try_get_matches_from_mut(arguments);
         let matches = matches.map_err(|error| problem_of_usage(&error))?;
-        Setup::new(run.command(), &matches, resample)
+        Setup::new(run.command(), &matches, resample, edition)
     }
 
     fn input(&self, setup: &Setup) -> anyhow::Result<Arc<Input>> {
@@ -283,42 +300,34 @@ impl<'h> Lab<'h> {
         setups.filter(|it| seen.insert(it.input_key())).flat_map(|it| self.input(&it)).collect()
     }
 
-    /// Returns the arguments that make a configuration comparable, for the options that it does not set. `replaced` has
-    /// other values for some of them.
-    pub(super) fn defaults_for(
-        &self,
-        run: Run,
-        arguments: &[String],
-        replaced: &Map,
-    ) -> Vec<String> {
+    /// Gives all configurations of a study the same machines, as far as their options leave that open. No job log is a pool
+    /// if one cannot be, and Google's trace gets its default load only if it does in all configurations.
+    pub(super) fn share_machines(&self, kind: Kind, configurations: &mut [Vec<String>]) {
         // What is wrong with a configuration is told when it is requested.
-        let Ok(setup) = self.setup(run, arguments, false) else { return Vec::new() };
-        let is_set = |name: &str| arguments.iter().any(|argument| option_of(argument) == name);
-        // An export brings the end of its averages.
-        let is_of_export = |name: &str| {
-            name == "average-until"
-                && setup.replay().is_some_and(|replay| replay.average_until.is_some())
-        };
-        let argument = |[name, usual]: [&str; 2]| {
-            let value = replaced.get(name).filter(|_| !is_of_export(name)).and_then(written);
-            format!("--{name}={}", value.as_deref().unwrap_or(usual))
-        };
-        comparable_defaults(&setup)
-            .into_iter()
-            .filter(|[name, _]| !is_set(name))
-            .map(argument)
-            .collect()
-    }
+        let replay = |arguments: &Vec<String>| self.setup(kind, arguments).ok()?.replay().cloned();
+        let runs: Vec<Option<Replay>> = configurations.iter().map(replay).collect();
+        let leaves_load =
+            |arguments: &[String]| arguments.iter().all(|it| option_of(it) != "offered-load");
+        let rules_pool_out = runs.iter().flatten().any(Replay::rules_pool_out);
+        let with_own_load: Vec<&str> = runs
+            .iter()
+            .zip(&*configurations)
+            .filter_map(|(run, arguments)| run.as_ref().filter(|_| leaves_load(arguments)))
+            .filter(|run| run.offered_load().is_none())
+            .map(|run| run.trace.as_str())
+            .collect();
 
-    /// Gives all configurations of a study the same model of the machines: no job log is a pool if one cannot be.
-    pub(super) fn share_machine_model(&self, run: Run, configurations: &mut [Vec<String>]) {
-        // What is wrong with a configuration is told when it is requested.
-        let is = |arguments: &[String], what: fn(&Replay) -> bool| {
-            self.setup(run, arguments, false).is_ok_and(|it| it.replay().is_some_and(what))
-        };
-        if run == Run::Replay && configurations.iter().any(|it| is(it, Replay::rules_pool_out)) {
-            let pooled = configurations.iter_mut().filter(|it| is(it, Replay::pools));
-            pooled.for_each(|arguments| arguments.push(PER_PROCESSOR.to_owned()));
+        for (run, arguments) in runs.iter().zip(configurations) {
+            let Some(run) = run else { continue };
+            if rules_pool_out && run.pools() {
+                arguments.push(PER_PROCESSOR.to_owned());
+            }
+            if run.offered_load().is_some()
+                && leaves_load(arguments)
+                && with_own_load.contains(&run.trace.as_str())
+            {
+                arguments.push("--offered-load=none".to_owned());
+            }
         }
     }
 
@@ -326,19 +335,20 @@ impl<'h> Lab<'h> {
     /// [`Lab::reading`]. Parameters that the policy lacks are dropped, so all their levels share its runs.
     pub(super) fn request(
         &self,
-        run: Run,
+        kind: Kind,
         arguments: Vec<String>,
         mut parameters: Map,
-        resample: bool,
     ) -> Result<Request, Refusal> {
-        let setup = self.setup(run, &arguments, resample).map_err(Refusal::Options)?;
+        let Kind { run, resample, edition } = kind;
+        let setup = self.setup(kind, &arguments).map_err(Refusal::Options)?;
         let input = self.input(&setup).map_err(Refusal::Trace)?;
         // The source of a custom policy may name a configuration file as its base, and has not its content.
-        let (mut base, mut settings) = (None, None);
+        let (mut base, mut settings, mut settled) = (None, None, None);
         let check = &mut |policy: Option<Policy>, _: &mut dyn replay::Watch| {
             base = policy.as_ref().map(|it| format!("{:?}", it.base));
+            let setup = settled.insert(setup.settled(&input, policy.clone())?);
             setup.check(&input, policy.clone())?;
-            settings = settings_of(&setup, &input, policy)?;
+            settings = settings_of(setup, &input, policy)?;
             Ok(Measured::default())
         };
         let policy = setup.policy();
@@ -346,12 +356,14 @@ impl<'h> Lab<'h> {
             self.host.code().is_some_and(|code| code.has_parameter(policy, name))
         });
         let reads = &Mutex::default();
-        let call = Call { policy, parameters: &parameters, is_replay: run == Run::Replay, reads };
+        let call =
+            Call { policy, parameters: &parameters, is_replay: run == Run::Replay, edition, reads };
         self.host.with_code(call, check).map_err(Refusal::Options)?;
         let code = self.host.code_key(policy).or_else(|| {
             let own = self.own_policies.as_ref()?;
             Some(format!("{} {:?} {:?}", own.language, own.packages, own.policies.get(policy)?))
         });
+        let setup = settled.context("the host did not run the policy").map_err(Refusal::Options)?;
         let mut options = setup.fingerprint().map_err(Refusal::Options)?;
         options += input.usage_sha256();
         if !self.follows_records {
@@ -359,13 +371,19 @@ impl<'h> Lab<'h> {
         }
         let hash = sha256(
             format!(
-                "{options}\n{}\n{}\n{code:?} {parameters:?} {base:?}",
+                "{options}\n{}\n{}\n{code:?} {parameters:?} {base:?} {edition:?}",
                 input.sha256(),
                 self.program
             )
             .as_bytes(),
         );
         let (trace, trace_sha256) = (setup.trace(), input.sha256().to_owned());
+        let is_stated =
+            |setting: &String| arguments.iter().any(|it| option_of(it) == option_of(setting));
+        // `--recorded` states the policy.
+        let is_recorded = arguments.iter().any(|argument| argument == "--recorded");
+        let mut unstated = setup.settings();
+        unstated.retain(|it| !(is_stated(it) || is_recorded && option_of(it) == "policy"));
         lock(&self.setups).insert(hash.clone(), Arc::new(setup));
         lock(&self.settings).extend(settings.map(|settings| (hash.clone(), settings)));
         Ok(Request {
@@ -376,26 +394,28 @@ impl<'h> Lab<'h> {
             trace_sha256,
             is_generated: input.is_generated(),
             parameters,
-            defaults: Vec::new(),
+            edition,
+            settings: unstated,
             hash,
         })
     }
 
     /// Makes the request of another process, or of another build, again in this one.
     pub(super) fn again(&self, stored: &Request) -> anyhow::Result<Request> {
+        let &Request { run, resample, edition, .. } = stored;
+        let arguments = [&stored.arguments[..], &stored.settings].concat();
         let request = self.reading(|| {
-            self.request(
-                stored.run,
-                stored.arguments.clone(),
-                stored.parameters.clone(),
-                stored.resample,
-            )
+            self.request(Kind { run, resample, edition }, arguments, stored.parameters.clone())
         });
         let request = request.map_err(|(Refusal::Options(error) | Refusal::Trace(error))| error)?;
         let (trace, listed, found) =
             (request.trace.clone(), stored.trace_sha256.clone(), request.trace_sha256.clone());
         ensure!(listed == found, TraceChanged { trace, listed, found });
-        Ok(Request { defaults: stored.defaults.clone(), ..request })
+        Ok(Request {
+            arguments: stored.arguments.clone(),
+            settings: stored.settings.clone(),
+            ..request
+        })
     }
 
     /// Returns the resolved settings of one of this process's requests; `None` for a recorded schedule.
@@ -422,6 +442,7 @@ impl<'h> Lab<'h> {
             policy: setup.policy(),
             parameters: &request.parameters,
             is_replay: request.run == Run::Replay,
+            edition: request.edition,
             reads,
         };
         let measured = self.reading(|| {
@@ -448,6 +469,7 @@ impl<'h> Lab<'h> {
             policy: setup.policy(),
             parameters: &request.parameters,
             is_replay: request.run == Run::Replay,
+            edition: request.edition,
             reads,
         };
         let afresh = |run: WithPolicy<'_>| self.host.with_code(call, run);

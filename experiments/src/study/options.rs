@@ -1,11 +1,12 @@
 //! The options of a study's command, as its parser knows them.
 
-use clap::{Arg, ArgAction, Args, FromArgMatches};
-use fauxmaster::run::RunConfig;
+use clap::{Arg, ArgAction};
+use fauxmaster::measure::Setup;
 use serde_json::{Value, json};
 use warnings::{Problem, problem};
 
 use super::file::{Mistake, Run, hint, mistake};
+use super::lab::Request;
 
 /// Options of the commands that a study has no use for.
 const OF_OUTPUT: [&str; 9] =
@@ -56,32 +57,35 @@ impl Known {
         self.find(name).is_some()
     }
 
-    /// Returns the value that an option has with these arguments; `None` if it has none.
-    pub(super) fn value(&self, name: &str, arguments: &[String]) -> Option<String> {
-        let (long, arg) = self.find(name)?;
-        let given =
-            arguments.iter().filter_map(|it| it.strip_prefix("--")).filter_map(|it| {
+    /// Returns the value that an option has in a request, whose arguments are shown as these; `None` if it has none.
+    pub(super) fn value(
+        &self,
+        name: &str,
+        arguments: &[String],
+        request: &Request,
+    ) -> Option<String> {
+        let (long, _) = self.find(name)?;
+        let value_in = |arguments: &[String]| {
+            let values = arguments.iter().filter_map(|it| it.strip_prefix("--")).filter_map(|it| {
                 match it.split_once('=') {
                     Some((option, value)) => (option == long).then_some(value),
                     None => (it == long).then_some("true"),
                 }
             });
-        let given: Vec<&str> = given.collect();
-        let default = || Some(arg.get_default_values().first()?.to_string_lossy().into_owned());
-        if given.is_empty() {
-            default().or_else(|| self.resolved(arg, arguments))
-        } else {
-            Some(given.join(" "))
-        }
-    }
-
-    /// Returns a default of a replay that depends on other options.
-    fn resolved(&self, arg: &Arg, arguments: &[String]) -> Option<String> {
-        let parser = RunConfig::augment_args(clap::Command::new("replay")).no_binary_name(true);
-        let matches =
-            parser.try_get_matches_from(arguments).ok().filter(|_| self.run == Run::Replay)?;
-        let run = RunConfig::from_arg_matches(&matches).ok()?.resolve().ok()?;
-        written(run.to_json().get(arg.get_id().as_str())?).filter(|it| !it.is_empty())
+            Some(values.collect::<Vec<_>>().join(" ")).filter(|all| !all.is_empty())
+        };
+        let of_0_6 = || {
+            let (command, edition) = (self.run.command(), request.edition);
+            let matches =
+                command.parser_of(edition).try_get_matches_from(&request.arguments).ok()?;
+            value_in(&Setup::new(command, &matches, false, edition).ok()?.settings())
+        };
+        let default = || {
+            Some(self.find(name)?.1.get_default_values().first()?.to_string_lossy().into_owned())
+        };
+        let unstated =
+            || if request.settings.is_empty() { of_0_6() } else { value_in(&request.settings) };
+        value_in(arguments).or_else(unstated).or_else(default)
     }
 
     /// Says why a name is no option.
@@ -103,7 +107,7 @@ impl Known {
         problem!(UnknownOption, "{reason}", reason)
     }
 
-    /// Returns the arguments that give an option a value. Null and false leave it out.
+    /// Returns the arguments that give an option a value. Null leaves it out, and false turns it off.
     pub(super) fn arguments(
         &self,
         name: &str,
@@ -118,9 +122,8 @@ impl Known {
         };
         match value {
             Value::Null => Ok(Vec::new()),
-            Value::Bool(is_on) if may_be_bare => {
-                Ok(is_on.then(|| format!("--{long}")).into_iter().collect())
-            }
+            Value::Bool(true) if may_be_bare => Ok(vec![format!("--{long}")]),
+            Value::Bool(false) if may_be_bare && !is_switch(arg) => Ok(Vec::new()),
             // A flag that is set to `${NAME}` gets the level as text.
             _ if !arg.get_action().takes_values() => match value.as_str() {
                 Some("true") => Ok(vec![format!("--{long}")]),
@@ -143,7 +146,7 @@ impl Known {
             let mut schema = json!({ "description": help.map(ToString::to_string) });
             let choices: Vec<String> =
                 arg.get_possible_values().iter().map(|it| it.get_name().to_owned()).collect();
-            if !arg.get_action().takes_values() {
+            if !arg.get_action().takes_values() || is_switch(arg) {
                 schema["type"] = json!(["boolean", "null"]);
             } else if !choices.is_empty() {
                 schema["examples"] = json!(choices);
@@ -151,6 +154,11 @@ impl Known {
             (name.to_owned(), schema)
         })
     }
+}
+
+/// Whether an option may be on by default, and so takes `false`.
+fn is_switch(arg: &Arg) -> bool {
+    arg.is_require_equals_set()
 }
 
 /// Whether a run takes several values. A run takes only one value of an option with a delimiter.

@@ -8,6 +8,7 @@ use anyhow::{Context, ensure};
 use fauxmaster::focus::metrics_for;
 use fauxmaster::metrics::distinct;
 use fauxmaster::problems::problem_of;
+use fauxmaster::run::Edition;
 use fauxmaster::skewed_interval::Sampling;
 use serde::{Deserialize, Serialize};
 use warnings::problem;
@@ -16,9 +17,9 @@ use super::benchmark::Benchmark;
 use super::code::{Code, check_parameters, parameter_name, parameters_of};
 use super::confounders::{self, Confounder};
 use super::design::{Design, Setting, design};
-use super::file::{Compare, Map, Mistake, Notes, Source, Study, mistake};
+use super::file::{Compare, Mistake, Notes, Source, Study, mistake};
 use super::inputs::{FRAMES, Input};
-use super::lab::{Lab, Refusal, Request, Variation};
+use super::lab::{Kind, Lab, Refusal, Request, Variation};
 use super::options::Known;
 use super::runner::{Job, Origin};
 use super::{figure, labels, stored, table, view};
@@ -83,9 +84,9 @@ pub(super) struct Planned {
     /// The names of the user's functions that compute metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metric_functions: Vec<String>,
-    /// The values that replace the defaults of studies, by option, because the folder's first runs had them.
-    #[serde(default, skip_serializing_if = "Map::is_empty")]
-    pub defaults: Map,
+    /// Whether the folder's first runs were those of a study of version 2 in release 0.6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_version_2: bool,
 }
 
 /// The requests of a study whose options use `${seed}`.
@@ -267,7 +268,7 @@ impl Planned {
             let mut planned = Self {
                 prefix,
                 text: source.text.clone(),
-                defaults: source.defaults.clone(),
+                is_of_version_2: source.is_of_version_2,
                 study,
                 design,
                 requests,
@@ -283,8 +284,13 @@ impl Planned {
             };
             planned.check_metric_functions()?;
             planned.check()?;
-            planned.requests =
-                planned.requests_with(&options, planned.design.seeds[0], &known, lab)?;
+            planned.requests = planned.requests_with(
+                &options,
+                planned.design.seeds[0],
+                source.edition,
+                &known,
+                lab,
+            )?;
             check_parameters(lab.host.code(), &options, &planned.requests)?;
             planned.seeded = planned.seeded(&options, &known, lab)?;
             planned.confounders = confounders::among(&planned.requests, lab);
@@ -313,6 +319,11 @@ impl Planned {
     pub(super) fn sampling(&self, configuration: usize) -> Sampling {
         let is_bootstrap = self.covers(configuration, None) == Variation::Resamples;
         if is_bootstrap { Sampling::Bootstrap } else { Sampling::Independent }
+    }
+
+    /// Returns the release whose defaults the study has.
+    pub(super) fn edition(&self) -> Edition {
+        self.requests.first().map(|request| request.edition).unwrap_or_default()
     }
 
     pub(super) fn request(&self, configuration: usize, seed: u64) -> &Request {
@@ -362,23 +373,26 @@ impl Planned {
         &self,
         options: &[Vec<Setting>],
         seed: u64,
+        edition: Edition,
         known: &Known,
         lab: &Lab<'_>,
     ) -> Result<Vec<Request>, Mistake> {
         let Study { run, resample, .. } = self.study;
         let mut command_lines = Self::command_lines(options, &seed.to_string(), known)?;
-        lab.share_machine_model(run, &mut command_lines);
+        let kind = Kind { run, resample, edition };
+        lab.share_machines(kind, &mut command_lines);
 
         let mut requests = Vec::new();
         for (configuration, (settings, mut arguments)) in
             options.iter().zip(command_lines).enumerate()
         {
-            let defaults = lab.defaults_for(run, &arguments, &self.defaults);
-            arguments.extend(defaults.clone());
+            if edition == Edition::V0_6 {
+                stored::complete_arguments(kind, self.is_of_version_2, &mut arguments, lab);
+            }
             let with_seed: Vec<Setting> =
                 settings.iter().map(|setting| setting.with_seed(&seed.to_string())).collect();
             let request = lab
-                .request(run, arguments, parameters_of(&with_seed), resample)
+                .request(kind, arguments, parameters_of(&with_seed))
                 .map_err(|refusal| {
                     let mut name = self.design.name(configuration);
                     if settings.iter().any(Setting::uses_seed) {
@@ -396,7 +410,7 @@ impl Planned {
                     }
                     mistake
                 })?;
-            requests.push(Request { defaults, ..request });
+            requests.push(request);
         }
         Ok(requests)
     }
@@ -419,10 +433,12 @@ impl Planned {
             };
             settings.iter().map(of_setting).max().unwrap_or(Variation::Ties)
         };
-        let of_seed = |&seed: &u64| Ok((seed, self.requests_with(options, seed, known, lab)?));
+        let of_seed = |&seed: &u64| {
+            Ok((seed, self.requests_with(options, seed, self.edition(), known, lab)?))
+        };
         let mut arguments = Self::command_lines(options, "SEED", known)?;
         for (own, request) in arguments.iter_mut().zip(&self.requests) {
-            own.extend_from_slice(&request.arguments[own.len()..]);
+            own.extend_from_slice(request.arguments.get(own.len()..).unwrap_or_default());
         }
         Ok(Some(Seeded {
             requests: self.design.seeds.iter().map(of_seed).collect::<Result<_, Mistake>>()?,

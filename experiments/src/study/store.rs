@@ -36,7 +36,7 @@ pub(super) struct Header {
     #[serde(rename = "warnings")]
     sentences: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    warning_codes: Vec<Warning>,
+    warning_codes: Vec<serde_json::Value>,
     /// CPU time for a placement, after a search for the fewest machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decision_s: Option<f64>,
@@ -98,7 +98,10 @@ impl Record {
             command,
             seconds,
             sentences: warnings,
-            warning_codes,
+            warning_codes: warning_codes
+                .iter()
+                .map(serde_json::to_value)
+                .collect::<Result<_, _>>()?,
             decision_s,
             coverage,
             extent,

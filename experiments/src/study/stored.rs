@@ -1,18 +1,19 @@
 //! What release 0.6 and earlier have stored: plans, study files and suite files. No other module knows their versions.
 //!
-//! Those releases had studies of the versions 1 and 2, and three methods of benchmarks. Version 2 and the method
-//! `paired-v3` are today's. A stored run keeps its options and its values, and all that is derived from it is made anew.
+//! Those releases had studies of the versions 1 and 2, and three methods of benchmarks. The method `paired-v3` is
+//! today's. A stored run keeps its options and its values, and all that is derived from it is made anew.
 
 use std::path::Path;
 
 use anyhow::bail;
+use fauxmaster::run::Edition;
 use serde_json::{Value, json};
 use warnings::problem;
 
 use super::benchmark::source_of;
 use super::design::setting_name;
 use super::file::{Map, Mistake, Run, Source, mistake};
-use super::lab::{PER_PROCESSOR, Request, option_of};
+use super::lab::{Kind, Lab, PER_PROCESSOR, Request, option_of};
 use super::options::{Known, written};
 use super::plan::{Plan, Planned};
 use super::variables;
@@ -24,11 +25,37 @@ pub(super) const PLAN_VERSION: u32 = 1;
 /// The options that took a job log off its pool even at their defaults, unless a request has `pools_by_value`.
 const OF_PROCESSORS: [&str; 4] = ["policy", "accounting", "decision-time", "cells"];
 
-/// Returns the settings that a study of version 1 had in the place of today's defaults.
-fn settings_of_version_1(run: Run) -> Map {
-    let of_replay = (run == Run::Replay).then_some(("average-until", "end"));
-    let settings = [("queue", "policy")].into_iter().chain(of_replay);
-    settings.map(|(name, value)| (name.to_owned(), value.into())).collect()
+/// Gives the arguments of a configuration the meaning that they had in release 0.6. A study of version 2 had further defaults.
+pub(super) fn complete_arguments(
+    kind: Kind,
+    is_of_version_2: bool,
+    arguments: &mut Vec<String>,
+    lab: &Lab<'_>,
+) {
+    // `false` left an option out.
+    arguments.retain(|argument| argument != "--drain=false");
+    // What is wrong with a configuration is told when it is requested.
+    let Some(setup) = lab.setup(kind, arguments).ok().filter(|_| is_of_version_2) else { return };
+    let run = setup.replay();
+    // Under the master's rules, all built-in policies had one order already. An export brings the order of its replay.
+    let has_order = fauxmaster::kube::real::is_named(setup.policy())
+        || kind.run == Run::Inflate
+        || run
+            .is_some_and(|run| run.is_recorded() || run.rules.is_some() || run.queue() != "policy");
+    let of_queue = (!has_order).then_some("--queue=fifo");
+    for default in of_queue.into_iter().chain(run.map(|_| "--average-until=arrivals")) {
+        if arguments.iter().all(|argument| option_of(argument) != option_of(default)) {
+            arguments.push(default.to_owned());
+        }
+    }
+}
+
+/// Returns the edition of the benchmark in whose output folder a suite file lies, or else today's.
+pub(super) fn edition_of_suite(path: Option<&Path>) -> Edition {
+    let folder = path.and_then(Path::parent).filter(|folder| super::is_study(folder));
+    let plan =
+        folder.and_then(|folder| Plan::read(folder).ok()).filter(|plan| plan.benchmark.is_some());
+    plan.map(|plan| plan.studies[0].edition()).unwrap_or_default()
 }
 
 /// Whether an earlier release has derived a file of a plan's folder from the results, by a method that may not be today's.
@@ -49,12 +76,10 @@ fn spelled(options: &Map) -> String {
 pub(super) fn check_version(source: &Source) -> Result<(), Mistake> {
     let problem = match source.version.as_ref().map(Value::as_u64) {
         None | Some(Some(2)) => return Ok(()),
-        Some(Some(1)) => format!(
-            "version 1 is gone: delete this field, and to keep the results, add {} to `options` unless the study sets \
-             them",
-            spelled(&settings_of_version_1(source.study.run))
-        ),
-        Some(_) => "a study has no version: delete this field".to_owned(),
+        Some(Some(1)) => {
+            "version 1 is gone: delete this field; the changelog has the options that keep the results"
+        }
+        Some(_) => "a study has no version: delete this field",
     };
     mistake("version", problem)
 }
@@ -62,12 +87,11 @@ pub(super) fn check_version(source: &Source) -> Result<(), Mistake> {
 /// Returns the `study.yaml` of an output folder with the settings that its `stored` runs had, but that its text lacks.
 pub(super) fn with_settings_of(stored: &Planned, source: &Source, note: &dyn Fn(&str)) -> Source {
     let mut source = source.clone();
-    if !stored.defaults.is_empty() && source.version.as_ref().is_none_or(|version| *version == 1) {
-        source.version = None;
-        source.defaults = stored.defaults.clone();
+    if stored.edition() == Edition::V0_6 {
+        source.version.take_if(|version| *version == 1);
+        (source.edition, source.is_of_version_2) = (Edition::V0_6, stored.is_of_version_2);
+        note("note: the study keeps the defaults of release 0.6, as the runs of its folder had");
     }
-    let mut kept = source.defaults.clone();
-    kept.retain(|name, _| !source.study.options.contains_key(name));
 
     // A variable used to set the option of its name, if that option was old enough.
     let known = Known::of(source.study.run);
@@ -84,10 +108,11 @@ pub(super) fn with_settings_of(stored: &Planned, source: &Source, note: &dyn Fn(
         }
     }
     source.study.options.extend(of_variables.clone());
-    kept.extend(of_variables);
-
-    if !kept.is_empty() {
-        note(&format!("note: the study keeps {}, as the runs of its folder had", spelled(&kept)));
+    if !of_variables.is_empty() {
+        note(&format!(
+            "note: the study keeps {}, as the runs of its folder had",
+            spelled(&of_variables)
+        ));
     }
     source
 }
@@ -96,10 +121,8 @@ pub(super) fn with_settings_of(stored: &Planned, source: &Source, note: &dyn Fn(
 pub(super) fn upgrade_plan(plan: &mut Value) {
     for planned in items(plan, "studies").filter_map(Value::as_object_mut) {
         let Some(Value::Object(study)) = planned.get_mut("study") else { continue };
-        let run = study.get("run").and_then(|run| serde_json::from_value(run.clone()).ok());
-        if let (None, Some(run)) = (study.shift_remove("version"), run) {
-            planned.insert("defaults".to_owned(), settings_of_version_1(run).into());
-        }
+        let is_of_version_2 = study.shift_remove("version").is_some();
+        planned.insert("is_of_version_2".to_owned(), is_of_version_2.into());
         let requests = planned.get_mut("requests").and_then(Value::as_array_mut);
         requests.into_iter().flatten().for_each(state_machine_model);
     }

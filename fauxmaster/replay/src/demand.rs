@@ -1,6 +1,7 @@
 //! The offered load of traces whose demand is known without a replay: job logs, and lists of independent tasks.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use cell::{Cell, Job, Task};
 use scheduler::Accounting;
@@ -85,64 +86,119 @@ fn is_offered(life: &Life, history: &History, never_ran: NeverRan) -> bool {
     life.has_run || never_ran == NeverRan::Offer && !history.holds_never_ran
 }
 
-/// The demand of a job log if nobody waits.
+/// The demand of a list of jobs if nobody waits.
 #[derive(Debug)]
-pub struct LogDemand(Curve);
+pub struct LogDemand {
+    curve: Curve,
+    /// The first and the last arrival.
+    span_us: Range<u64>,
+    /// The part of the curve's work that grows with the time between these: that of the tasks which are there until the last.
+    standing: Amounts,
+    /// Whether services and production's limits count. They do not in the runs that release 0.6 has stored.
+    counts_all: bool,
+}
 
 impl LogDemand {
     /// Begins without jobs, on the machines of a history.
     #[must_use]
-    pub fn new(history: &History) -> Self {
-        Self(Curve::new(&history.cell))
+    pub fn new(history: &History, counts_all: bool) -> Self {
+        let span_us = history.begin_us..history.totals().last_submit_us.unwrap_or(history.begin_us);
+        Self { curve: Curve::new(&history.cell), span_us, standing: [0; 5], counts_all }
     }
 
     /// Adds the jobs of a history, or of the next piece of its stream.
     pub fn add(&mut self, history: &History, accounting: Accounting, never_ran: NeverRan) {
         // Such a task counts from the beginning, in whichever piece it is.
         if !history.totals().has_indirect_arrivals {
-            self.0.settle(first_us(history));
+            self.curve.settle(first_us(history));
         }
         // A task whose submission is after the end of a window has no time.
         let begun_us =
             |life: &Life| (life.arrival != Arrival::FromOutside).then_some(history.begin_us);
         let mut arrived_us: Vec<Option<u64>> = history.lives.iter().map(begun_us).collect();
-        for Outside { time_us, what } in &history.outside {
-            if let What::Submit(task) = *what {
-                arrived_us[task as usize] = Some(*time_us);
+        let mut killed_us = BTreeMap::new();
+        for &Outside { time_us, what } in &history.outside {
+            if let What::Submit(task) = what {
+                arrived_us[task as usize] = Some(time_us);
+            } else if let What::Kill(task) = what {
+                killed_us.entry(task as usize).or_insert(time_us);
             }
         }
+
         let tasks = history.cell.tasks().zip(&history.lives).zip(crate::groups::arriving(history));
-        for ((((id, _, task), life), arrives), from_us) in tasks.zip(arrived_us) {
+        for (number, (((id, job, task), life), arrives)) in tasks.enumerate() {
             let is_spare =
                 history.profile(id.job).task_counts.is_some_and(|counts| id.position >= counts[1]);
-            if arrives
-                && !is_spare
-                && is_offered(life, history, never_ran)
-                && let Some(from_us) = from_us
-                && let Some(length_us) = life.duration_us(&history.acts)
-            {
-                let charge = accounting.charge(task);
-                let amounts = [charge.cpu.0, charge.ram.0, charge.gpu.total().0, 0, 0];
-                self.0.add(from_us, length_us, amounts.map(i128::from));
+            let counts = arrives && !is_spare && is_offered(life, history, never_ran);
+            let Some(from_us) = arrived_us[number].filter(|_| counts) else { continue };
+            let mut amounts = amounts_of(job, task, accounting);
+            let mut length_us = life.duration_us(&history.acts);
+            if self.counts_all {
+                length_us =
+                    length_us.or_else(|| Some(killed_us.get(&number)?.saturating_sub(from_us)));
+            } else {
+                amounts[3..].fill(0);
+            }
+
+            let left_us = self.span_us.end.saturating_sub(from_us);
+            // What such a task does after the last arrival is no work that has arrived in the span.
+            let outlasts = |us| life.arrival == Arrival::AtBeginning && us > left_us;
+            match length_us {
+                Some(us) if !(self.counts_all && outlasts(us)) => {
+                    self.curve.add(from_us, us, amounts)
+                }
+                _ if self.counts_all => {
+                    self.curve.add(from_us, left_us, amounts);
+                    add_times(&mut self.standing, amounts, left_us.into());
+                }
+                _ => {}
             }
         }
+    }
+
+    /// Returns each account's part of some work over its capacity in the span; `None` if all jobs arrive at once.
+    fn shares(&self, work: Amounts) -> Option<[f64; 5]> {
+        let ([cpu, ram, gpu], span_us) =
+            (self.curve.capacity, self.span_us.end - self.span_us.start);
+        let share = |account: usize| match [cpu, ram, gpu, cpu, ram][account] {
+            0 => 0.0,
+            all => work[account] as f64 / (all as f64 * span_us as f64),
+        };
+        (span_us > 0 && self.curve.capacity != [0; 3]).then(|| std::array::from_fn(share))
     }
 
     /// Returns the offered load as the HPC literature has it, once all jobs of the history have been added: all work, over
     /// the capacity from the first arrival to the last. The log's end says little, because it includes recorded waits.
     /// `None` if all jobs arrive at once.
     #[must_use]
-    pub fn offered_load(mut self, history: &History) -> Option<OfferedLoad> {
-        self.0.settle(u64::MAX);
-        let Curve { capacity, work, overload, .. } = self.0;
-        let span_us = history.totals().last_submit_us? - history.begin_us;
-        let mean = |account: usize| match capacity.get(account) {
-            Some(&all @ 1..) => work[account] as f64 / (all as f64 * span_us as f64),
-            Some(0) | None => -1.0,
-        };
-        (span_us > 0 && capacity != [0; 3])
-            .then(|| OfferedLoad::of(std::array::from_fn(mean), &overload))
+    pub fn offered_load(mut self) -> Option<OfferedLoad> {
+        self.curve.settle(u64::MAX);
+        Some(OfferedLoad::of(self.shares(self.curve.work)?, &self.curve.overload))
     }
+
+    /// Returns the offered load that remains however rarely jobs arrive.
+    #[must_use]
+    pub fn standing_load(&self) -> f64 {
+        self.shares(self.standing).into_iter().flatten().fold(0.0, f64::max)
+    }
+
+    /// Returns the factor on the times between arrivals that gives an offered load above the standing one; `None` if no work
+    /// arrives at different times.
+    #[must_use]
+    pub fn stretch_for(&self, wanted: f64) -> Option<f64> {
+        let shares = self.shares(self.curve.work)?.into_iter().zip(self.shares(self.standing)?);
+        let factors = shares.map(|(all, standing)| (all - standing) / (wanted - standing));
+        Some(factors.fold(0.0, f64::max)).filter(|&factor| factor > 0.0)
+    }
+}
+
+/// Returns what a task adds to each account.
+fn amounts_of(job: &Job, task: &Task, accounting: Accounting) -> Amounts {
+    let charge = accounting.charge(task);
+    let is_promised = job.priority.band().is_prod() && accounting.keeps_limits_apart();
+    let promised = if is_promised { task.limit } else { cell::Resources::default() };
+    [charge.cpu.0, charge.ram.0, charge.gpu.total().0, promised.cpu.0, promised.ram.0]
+        .map(i128::from)
 }
 
 /// The demand of tasks that run once and do not depend on each other, on machines that stay.
@@ -253,13 +309,8 @@ impl<'a> PlainDemand<'a> {
         let Some(curve) = self.curve.as_mut().filter(|_| run.from_us < run.until_us) else {
             return;
         };
-        let accounting = self.options.accounting;
-        let charge = accounting.charge(task);
-        let is_promised = job.priority.band().is_prod() && accounting.keeps_limits_apart();
-        let promised = if is_promised { task.limit } else { cell::Resources::default() };
-        let amounts =
-            [charge.cpu.0, charge.ram.0, charge.gpu.total().0, promised.cpu.0, promised.ram.0];
-        let of_all = amounts.map(|amount| i128::from(amount) * i128::from(count));
+        let amounts = amounts_of(job, task, self.options.accounting);
+        let of_all = amounts.map(|amount| amount * i128::from(count));
         curve.add(run.from_us, run.until_us - run.from_us, of_all);
     }
 

@@ -4,6 +4,7 @@ use cell::live::estimate::Estimator;
 use scheduler::{Accounting, PassOptions, Policy, QueueOrder, Speed};
 
 use crate::Autoscaling;
+use crate::records::EndCause;
 
 /// Effect of an eviction on the work of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,6 +13,19 @@ pub enum AfterEviction {
     Continue,
     /// The task begins its act anew.
     Restart,
+    /// A preempted task goes on, and any other begins anew.
+    Suspend,
+}
+
+impl AfterEviction {
+    /// Whether a task that is evicted for this cause loses its progress.
+    pub(crate) fn restarts(self, cause: EndCause) -> bool {
+        match self {
+            Self::Continue => false,
+            Self::Restart => cause.is_eviction(),
+            Self::Suspend => cause.is_eviction() && !cause.is_preemption(),
+        }
+    }
 }
 
 /// Treatment of tasks that never ran in the recording.
@@ -97,7 +111,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Time between two passes unless told otherwise.
+    /// Time between two passes of [`Options::new`].
     pub const PASS_EVERY_US: u64 = 1_000_000;
     /// Warm-up unless told otherwise. Our guess: the recorded state is that of another scheduler.
     pub const WARM_UP_US: u64 = 3_600_000_000;
@@ -109,7 +123,8 @@ impl Options {
     /// Maximum number of the optimiser's trials in a pass unless told otherwise.
     pub const SEARCH_STEPS: u64 = 2000;
 
-    /// Returns the default options for a policy and an accounting.
+    /// Returns options for a policy and an accounting, on which tests and inner replays build. Users get the defaults of
+    /// `fauxmaster::run`.
     #[must_use]
     pub fn new(policy: Policy, accounting: Accounting) -> Self {
         Self {

@@ -167,8 +167,10 @@ pub struct Scenario {
     pub spot_supply: Arc<BTreeMap<String, Series>>,
     /// Whether power rises with the square root of a machine's load, instead of linearly.
     pub has_sqrt_power: bool,
-    /// Whether the load of a machine with GPUs is the share of them that running tasks hold.
-    pub has_gpu_power: bool,
+    /// The load that the power of a machine with GPUs follows.
+    pub power_load: PowerLoad,
+    /// Whether time limits hold even without a discipline and the master's rules.
+    pub has_time_limits: bool,
     /// Grams of CO₂ for a kilowatt-hour.
     pub carbon: Option<Arc<Series>>,
     /// Whether every event is checked against the invariants. The first violation stops the replay.
@@ -189,6 +191,18 @@ pub struct Scenario {
     pub usage_follows_progress: bool,
     /// The time at which the averages over time end, if the replay goes on after it. It has no effect within the warm-up.
     pub averages_end_us: Option<u64>,
+}
+
+/// The load of a machine with GPUs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PowerLoad {
+    /// The share of its CPU that is in use.
+    #[default]
+    Cpu,
+    /// The share of its GPUs that running tasks hold.
+    Gpus,
+    /// The higher of the two.
+    Busier,
 }
 
 impl Scenario {

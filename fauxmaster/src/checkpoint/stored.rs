@@ -1,21 +1,29 @@
-//! The header that releases up to `c19999f` wrote: some options as Rust prints them, and others under `options`.
+//! The headers of earlier releases. That of releases up to `c19999f` has some options as Rust prints them, and others under `options`.
 
 use anyhow::{Context, bail};
 use scheduler::{QueueOrder, UsageRatio};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::args::{AccountingName, QueueName, RatioArg};
 use crate::kube::config::policy_by_name;
-use crate::run::{Run, RunConfig};
+use crate::run::{Edition, Run, RunConfig};
 
 pub(super) fn is_its(stored: &Value) -> bool {
     stored["options"].is_object()
 }
 
-/// Gives a command the defaults under which it wrote the file: no job log was a pool, the preset had other values, and at
-/// first every trace was charged Google's usage ratios.
+/// Gives a command the defaults under which it wrote the file. Up to `c19999f`, no job log was a pool, the preset had other
+/// values, and at first every trace was charged Google's usage ratios.
 pub(super) fn keep_defaults(stored: &Value, config: &mut RunConfig) {
+    if stored
+        .get("edition")
+        .is_none_or(|edition| Edition::deserialize(edition).is_ok_and(|it| it == Edition::V0_6))
+    {
+        config.edition = Edition::V0_6;
+    }
     if !is_its(stored) {
+        super::config_of(stored).iter().for_each(|stored| config.keep_former_values(stored));
         return;
     }
     config.per_processor = true;
@@ -39,8 +47,8 @@ pub(super) fn config(stored: &Value, ours: &Run) -> anyhow::Result<RunConfig> {
         _ => (QueueOrder::Fifo, "fifo"),
     };
     let base = ours.policy_name().trim_end_matches(replay::Options::OPTIMISED);
-    let is_own_order =
-        ours.order() == QueueName::Policy && policy_by_name(base).is_ok_and(|it| it.queue == order);
+    let is_own_order = ours.order() == Some(QueueName::Policy)
+        && policy_by_name(base).is_ok_and(|it| it.order_in_cell() == order);
     let queue = if is_own_order { ours.queue.clone() } else { Some(name.to_owned()) };
     Ok(RunConfig {
         accounting,

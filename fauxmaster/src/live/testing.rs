@@ -165,7 +165,7 @@ impl Recorder {
         self.pass_count += 1;
         let options = PassOptions {
             policy: self.policy.clone(),
-            queue: self.policy.queue,
+            queue: self.policy.order_in_cell(),
             seed: self.pass_count,
             speed: Speed::default(),
             pending_limit: None,

@@ -17,7 +17,7 @@ pub(super) struct InflateShape {
     #[command(flatten)]
     pub trace: TraceArgs,
     /// Placement policy.
-    #[arg(long, value_name = "POLICY", default_value = "borg-hybrid")]
+    #[arg(long, value_name = "POLICY", default_value = crate::run::POLICY)]
     pub policy: String,
 }
 

@@ -22,6 +22,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use cell::{Cell, JobKind};
+use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, FromArgMatches};
 use rand::RngExt;
 use replay::both::Both;
@@ -42,7 +43,7 @@ use crate::kube::final_drain::LastState;
 use crate::kube::real::{self, RealScheduler};
 use crate::metered::Coverage;
 use crate::problems::{OfOption, problem_of};
-use crate::run::{Run, RunConfig};
+use crate::run::{Edition, Run, RunConfig};
 use crate::transform::{Transform, TransformArgs, compact_transformed};
 use crate::work::{Work, is_enough};
 use crate::workload::{self, Purpose};
@@ -73,6 +74,12 @@ impl Command {
             Self::Inflate => InflateShape::augment_args(parser),
         }
     }
+
+    /// Does the same for the options of an edition.
+    #[must_use]
+    pub fn parser_of(self, edition: Edition) -> clap::Command {
+        edition.adapt(self.parser())
+    }
 }
 
 /// The options of a command, with their defaults.
@@ -81,6 +88,8 @@ pub struct Setup {
     shape: Shape,
     /// Whether a seed also draws the jobs.
     resamples: bool,
+    /// The arguments that state the defaults of a packing.
+    defaults: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -159,15 +168,20 @@ impl Input {
 }
 
 impl Setup {
-    /// Takes the options that [`Command::parser`] has read.
+    /// Takes the options that the [parser of an edition](Command::parser_of) has read.
     ///
     /// # Errors
     /// If they exclude each other.
-    pub fn new(command: Command, matches: &ArgMatches, resamples: bool) -> anyhow::Result<Self> {
+    pub fn new(
+        command: Command,
+        matches: &ArgMatches,
+        resamples: bool,
+        edition: Edition,
+    ) -> anyhow::Result<Self> {
         let shape = match command {
-            Command::Replay => {
-                Shape::Replay(Box::new(RunConfig::from_arg_matches(matches)?.resolve()?))
-            }
+            Command::Replay => Shape::Replay(Box::new(
+                RunConfig { edition, ..RunConfig::from_arg_matches(matches)? }.resolve()?,
+            )),
             Command::Pack => Shape::Pack(PackShape::from_arg_matches(matches)?),
             Command::Inflate => Shape::Inflate(InflateShape::from_arg_matches(matches)?),
             Command::Compact => Shape::Compact(
@@ -175,7 +189,32 @@ impl Setup {
                 TransformArgs::from_arg_matches(matches)?,
             ),
         };
-        Ok(Self { shape, resamples })
+        let is_default = |id: &&str| matches.value_source(id) == Some(ValueSource::DefaultValue);
+        let stated = |id: &str| {
+            let value = matches.get_raw(id)?.next()?.to_str().filter(|&value| value != "false")?;
+            Some(format!("--{}={value}", id.replace('_', "-")))
+        };
+        let ids = matches.ids().map(clap::Id::as_str).filter(|id| !["trace", "seed"].contains(id));
+        Ok(Self { shape, resamples, defaults: ids.filter(is_default).filter_map(stated).collect() })
+    }
+
+    /// Returns the setup with the defaults that depend on the content of the trace. `custom` takes the place of the named
+    /// policy.
+    ///
+    /// # Errors
+    /// As [`Setup::check`].
+    pub fn settled(&self, input: &Input, custom: Option<Policy>) -> anyhow::Result<Self> {
+        let (Shape::Replay(run), Read::History(work)) = (&self.shape, &input.0) else {
+            return Ok(self.clone());
+        };
+        let policy = run.options(self.with_model_of_real(custom))?.policy;
+        Ok(Self { shape: Shape::Replay(Box::new(run.settled(work, &policy)?)), ..self.clone() })
+    }
+
+    /// Returns arguments that state the settings which the options have left to a default. They may state others too.
+    #[must_use]
+    pub fn settings(&self) -> Vec<String> {
+        self.replay().map_or_else(|| self.defaults.clone(), Run::settings)
     }
 
     /// Returns the description of a replay.
@@ -249,7 +288,7 @@ impl Setup {
             return Ok(format!("{} {}", run.key()?, self.resamples));
         }
         let file = kube::config::text_of(self.policy()).of_option("policy")?;
-        Ok(format!("{self:?} {file:?}"))
+        Ok(format!("{:?} {} {file:?}", self.shape, self.resamples))
     }
 
     /// Returns a hash of the real kube-scheduler and its configuration; empty if the policy names none.
@@ -304,7 +343,7 @@ impl Setup {
                     );
                     return work.check_recorded();
                 }
-                run.check_for(work, &[options])
+                run.check_for(work, &options)
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = shape.options(custom)?;
@@ -411,13 +450,14 @@ impl Setup {
         let (Some((run, share)), Read::History(work)) = (share, &input.0) else {
             return afresh(&mut |custom, watch| self.run(input, seed, custom, watch));
         };
-        let (mut work, mut options) = (self.drawn(work, seed)?, Vec::new());
+        let mut options = None;
         afresh(&mut |custom, _| {
-            options.push(run.options(custom)?);
+            options = Some(run.options(custom)?);
             Ok(Measured::default())
         })?;
-        run.prepare_for(&mut work, &options)?;
-        let plain = options_for_demand(&run, &options[0])?;
+        let options = options.context("the host did not run the policy")?;
+        let (run, mut work) = (run.settled(work, &options.policy)?, self.drawn(work, seed)?);
+        let plain = options_for_demand(&run, &run.prepare_for(&mut work, options)?)?;
         // The result on each number of machines that was enough, or that was tried last.
         let mut results = BTreeMap::new();
         let mut replay = |work: &Work, is_last: bool| {
@@ -555,7 +595,7 @@ fn measure_replay(
         warm_up_s: report.warm_up_s,
         arrivals_s: (arrivals_end_s - report.begin_s - report.warm_up_s).max(0.0),
         arrivals_end_s,
-        ends_averages: work.scenario.averages_end_us.is_some(),
+
         begins_warm: work.scenario.is_recorded || work.recording.cell.kube.is_some(),
         machine_count: machine_count(&work.recording),
     };

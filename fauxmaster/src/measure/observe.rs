@@ -72,7 +72,7 @@ impl Setup {
                 let mut work = self.drawn(work, seed)?;
                 let mut options = run.options(custom)?;
                 if let Some(share) = run.fewest_machines {
-                    run.prepare_for(&mut work, std::slice::from_ref(&options))?;
+                    options = run.prepare_for(&mut work, options)?;
                     let probe = work.measure_demand(&options_for_demand(&run, &options)?, share)?;
                     work = work.on_machines(machine_count()?, probe.to_the_end(), seed);
                 } else {

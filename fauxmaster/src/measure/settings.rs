@@ -5,17 +5,17 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context;
 use cell::GPU_DEVICE;
-use clap::ValueEnum;
+
 use scheduler::stage::Preemption;
 use scheduler::{Policy, QueueOrder};
 use serde_json::Value;
 
 use super::{Input, Read, Setup, Shape};
 use crate::args::{PolicyArgs, QueueName, StartName};
-use crate::kube::real;
+
 use crate::run::Run;
+use crate::run::choices::AfterEvictionName;
 
 /// Settings by the name of the option that sets them. An option that is off or unset is missing. `None` means that the
 /// user's own hook replaces the setting, so that it cannot be compared.
@@ -23,20 +23,6 @@ pub type Settings = BTreeMap<String, Option<String>>;
 
 /// The options that a user always chooses, and that other options such as `--cluster` become a part of.
 const CHOSEN: [&str; 3] = ["trace", "policy", "seed"];
-
-/// Returns the options that make runs comparable, as names with values. Some runs cannot take all of them.
-#[must_use]
-pub fn comparable_defaults(setup: &Setup) -> Vec<[&'static str; 2]> {
-    let run = setup.replay();
-    // Under the master's rules, all built-in policies have one order already. An export brings the order of its replay.
-    let has_order = real::is_named(setup.policy())
-        || matches!(setup.shape, Shape::Inflate(_))
-        || run.is_some_and(|run| {
-            run.is_recorded() || run.has_master_rules() || run.queue() != "policy"
-        });
-    let queue = (!has_order).then_some(["queue", "fifo"]);
-    queue.into_iter().chain(run.map(|_| ["average-until", "arrivals"])).collect()
-}
 
 /// Returns the settings of a run, or `None` for a recorded schedule, which has none. `custom` takes the place of the named
 /// policy.
@@ -53,8 +39,12 @@ pub fn settings_of(
         Shape::Replay(run) if run.is_recorded() => return Ok(None),
         Shape::Replay(run) => {
             let options = run.options(custom)?;
-            let has_gangs = input.history().context("a replay has a history")?.gangs;
-            (of_replay(run, &options, has_gangs), options.policy)
+            let Read::History(work) = &input.0 else { anyhow::bail!("a replay has a history") };
+            // On a pool, no policy decides anything.
+            if !work.recording.nodes.is_empty() {
+                return Ok(Some(of_replay(run, &options, true)));
+            }
+            (of_replay(run, &options, work.recording.gangs), options.policy)
         }
         Shape::Pack(shape) => {
             let policy = shape.options(custom)?.policy;
@@ -90,15 +80,15 @@ fn of_replay(run: &Run, options: &replay::Options, has_gangs: bool) -> Settings 
     }
 
     let abilities = options.policy.abilities();
-    if run.queue() == "policy" {
-        let order = match () {
-            () if has_gangs => "fifo",
-            () if abilities.has_own_queue && !run.has_master_rules() => {
-                "fifo with Kubernetes' back-off"
-            }
-            () => name_of(options.queue),
-        };
+    // Kubernetes' back-off is a part of that scheduler, and no other order.
+    if run.order().is_none_or(|order| order == QueueName::Policy) {
+        let is_fifo = has_gangs || abilities.has_own_queue && !run.has_master_rules();
+        let order = if is_fifo { "fifo" } else { name_of(options.queue) };
         settings.insert("queue".to_owned(), Some(order.to_owned()));
+    }
+    // Such a discipline suspends jobs by definition.
+    if run.suspends() && run.after_eviction == Some(AfterEvictionName::Suspend) {
+        settings.insert("after-eviction".to_owned(), None);
     }
     if run.reclaim.is_some() && !abilities.reclaims {
         settings.insert("accounting".to_owned(), Some("limits".to_owned()));
@@ -109,12 +99,10 @@ fn of_replay(run: &Run, options: &replay::Options, has_gangs: bool) -> Settings 
 /// No default of a packing depends on another option, so only the queue can differ without a cause in the options.
 fn of_packing(args: &PolicyArgs, policy: &Policy) -> Settings {
     let order = match args.queue {
-        QueueName::Policy => Some(name_of(policy.queue).to_owned()),
-        named @ (QueueName::RoundRobin | QueueName::Fifo | QueueName::LargestFirst) => {
-            named.to_possible_value().map(|value| value.get_name().to_owned())
-        }
+        Some(QueueName::LargestFirst) => "largest-first",
+        _ => name_of(args.queue().for_policy(policy)),
     };
-    Settings::from([("queue".to_owned(), order)])
+    Settings::from([("queue".to_owned(), Some(order.to_owned()))])
 }
 
 const fn name_of(order: QueueOrder) -> &'static str {

@@ -43,8 +43,7 @@ pub struct Extent {
     pub arrivals_s: f64,
     /// The end of the arrivals on the trace's clock.
     pub arrivals_end_s: f64,
-    /// Whether the averages over time end with the arrivals.
-    pub ends_averages: bool,
+
     /// Whether the replay begins in a recorded state that needs no warm-up.
     pub begins_warm: bool,
     /// The size of the cell. Like the time of the arrivals, it may follow from `--offered-load`.

@@ -12,8 +12,11 @@ struct Taught {
 
 /// `docs/policies.md` has the same list.
 const TAUGHT: [Taught; 6] = [
-    Taught { name: "shape-fit-2", about: "Recommended: packs tightly, and avoids overload" },
-    Taught { name: "least-loss", about: "Recommended for a full cell with priorities" },
+    Taught {
+        name: "least-loss",
+        about: "The default: packs tightly, and loses little in a full cell",
+    },
+    Taught { name: "shape-fit-2", about: "The same placement, with Borg's rule of preemption" },
     Taught { name: "kube-1.34", about: "Kubernetes' default, checked against the real scheduler" },
     Taught { name: "kube-1.34-most-allocated", about: "Kubernetes, configured to fill nodes" },
     Taught { name: "borg-hybrid", about: "Our reconstruction of Borg's score" },

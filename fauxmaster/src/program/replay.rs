@@ -92,12 +92,12 @@ fn resolve(args: &Arguments, checkpoint: Option<&Checkpoint>) -> anyhow::Result<
     }
 }
 
-/// Finds the policy, and reads the workload for it.
+/// Finds the policy, and reads the workload for it. The run that it returns has all its settings.
 fn prepare(
     args: &Arguments,
     run: &Run,
     checkpoint: Option<&Checkpoint>,
-) -> anyhow::Result<(Work, Options, Option<RealScheduler>)> {
+) -> anyhow::Result<(Run, Work, Options, Option<RealScheduler>)> {
     let saves = args.checkpoint.is_some();
     ensure!(
         !saves || !policy_files::is_named(run.policy_name()),
@@ -114,8 +114,9 @@ fn prepare(
         None => run.read_for_one_replay()?,
     };
     let _display = Display::begin("preparing the workload");
+    let run = run.settled(&work, &options.policy)?;
     let options = run.prepare(&mut work, options)?;
-    Ok((work, options, real))
+    Ok((run, work, options, real))
 }
 
 pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
@@ -126,9 +127,9 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let mut outputs = Outputs::create(&args.outputs)?;
     let metrics = args.metrics.as_deref().map(CsvFile::create).transpose()?;
     let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
-    let run = resolve(args, checkpoint.as_ref())?;
+    let asked = resolve(args, checkpoint.as_ref())?;
+    let (run, work, replay_options, real) = prepare(args, &asked, checkpoint.as_ref())?;
     outputs.describe(&run)?;
-    let (work, replay_options, real) = prepare(args, &run, checkpoint.as_ref())?;
     let record = real.as_ref().and_then(RealScheduler::record_path);
     let check_outputs = || user_files::check_outputs(args.output_paths().chain(record));
     check_outputs()?;
@@ -200,22 +201,21 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
             .filter(|_| args.outputs.paths().count() > 0)
             .try_for_each(Checkpoint::remove)?;
     }
-    let mut caveats = run.caveats(report.accounting);
-    caveats.extend(run.spreading_caveat(&work.recording, &replay_options));
+    let caveats = run.caveats(report.accounting);
     let warnings = report.warnings.iter().map(|warning| format!("warning: {warning}")).collect();
     let printed = if detail == Detail::Brief {
         let focus = Focus::of(&work.recording);
         let summary = Summary {
             report: &report,
             focus,
-            changes: &run.changes(),
+            changes: &asked.changes(),
             caveats: &caveats,
             is_interrupted,
         };
         let checkpoint_lines = usize::from(is_resumed) + usize::from(is_interrupted);
         summary.fitted(warnings, BRIEF_LINES_MAX - opening.len() - checkpoint_lines)
     } else {
-        let mut text = in_full(args, &run, &report, &work.recording)?;
+        let mut text = in_full(args, &asked, &report, &work.recording)?;
         if !args.json {
             text.extend(caveats.iter().flat_map(|caveat| ["\n", caveat]));
         }

@@ -50,20 +50,23 @@ pub fn check_recorded(trace: &str) -> anyhow::Result<()> {
 }
 
 impl Run {
-    /// Refuses options that exclude each other, or that would have no effect under these policies.
-    pub(crate) fn check(&self, policies: &[String]) -> anyhow::Result<()> {
+    /// Refuses options that exclude each other, or that would have no effect.
+    pub(crate) fn check(&self) -> anyhow::Result<()> {
         self.queueing()?;
-        self.check_read_by(&[self.queue().to_owned()])?;
+        // The trace may still choose a discipline.
+        if self.queue.is_some() || self.is_settled {
+            self.check_read_by(&[self.queue().to_owned()])?;
+        }
         ensure!(
             self.preemption_cost == DEFAULT.preemption_cost
                 || self.checkpoint_interval.is_some()
-                || self.after_eviction() == AfterEvictionName::Continue,
+                || self.after_eviction() != AfterEvictionName::Restart,
             problem!(
                 MissingOption,
-                "{--preemption-cost} needs {--after-eviction=continue}, or {--checkpoint-interval}"
+                "{--preemption-cost} needs {--after-eviction=suspend} or `continue`, or {--checkpoint-interval}"
             )
         );
-        policies.iter().try_for_each(|name| exclude(&self.features(name)))?;
+        exclude(&self.features(self.policy_name()))?;
         self.check_accounting()?;
         self.check_schedulers()?;
         self.check_checkpoints()?;
@@ -71,8 +74,7 @@ impl Run {
         self.check_service_options()?;
         self.cluster_autoscaler()?;
         ensure!(
-            self.budget == DEFAULT.budget
-                || policies.iter().any(|it| it.ends_with(Options::OPTIMISED)),
+            self.budget == DEFAULT.budget || self.policy_name().ends_with(Options::OPTIMISED),
             problem!(
                 MissingOption,
                 "{--budget} needs a policy whose name ends in {optimised}",
@@ -80,7 +82,7 @@ impl Run {
             )
         );
         ensure!(
-            self.offered_load.iter().all(|load| load.0.0 > 0),
+            self.offered_load().is_none_or(|load| load > 0.0),
             problem!(BadValue, "{--offered-load} has to be above 0")
         );
         ensure!(
@@ -99,7 +101,7 @@ impl Run {
                 problem!(BadValue, "{option:--} is at most 24h", option)
             );
         }
-        if self.is_recorded() && policies.len() == 1 {
+        if self.is_recorded() && !self.is_settled {
             self.check_unchanged()?;
         }
         Ok(())
@@ -154,13 +156,21 @@ impl Run {
         Ok(())
     }
 
+    /// Returns the options of the recorded schedule of this trace if no other is given.
+    pub(super) fn unchanged(&self) -> RunConfig {
+        let (edition, trace) = (self.edition, self.trace.clone());
+        let mut plain =
+            RunConfig { edition, trace, recorded: true, ..RunConfig::default() }.unchecked().config;
+        plain.drain.get_or_insert(false);
+        plain
+    }
+
     /// Refuses what the recorded scheduler did not do.
     fn check_unchanged(&self) -> anyhow::Result<()> {
         check_recorded(&self.trace)?;
-        let plain =
-            RunConfig { trace: self.trace.clone(), after_eviction: None, ..RunConfig::default() };
-        let differences = self.differences(&plain.unchecked(&[self.policy_name().to_owned()]));
-        let is_log = self.trace_name.traits().is_job_log;
+        let differences = self.differences(&self.unchanged().to_json());
+        let traits = self.trace_name.traits();
+        let is_log = traits.is_job_log || !traits.has_decisions;
         let is_honoured = |name: &str| {
             WITH_RECORDED.contains(&name) || is_log && ["drain", "per-processor"].contains(&name)
         };
@@ -179,7 +189,7 @@ impl Run {
             problem!(BadValue, "{--sample-every} is below 1s")
         );
         let has_pass = |Away { for_us, every_us }: Away| {
-            for_us.saturating_add(self.pass_every().micros()) <= every_us
+            for_us.saturating_add(self.pass_every.map_or(0, TimeArg::micros)) <= every_us
         };
         ensure!(
             self.master_away.is_none_or(|it| has_pass(it.into())),
@@ -191,13 +201,14 @@ impl Run {
         Ok(())
     }
 
-    /// Refuses what these policies cannot honour, and what the workload cannot give.
+    /// Refuses what the policy cannot honour, and what the workload cannot give.
     ///
     /// # Errors
     /// If there is such an option.
-    pub fn check_for(&self, work: &Work, policies: &[Options]) -> anyhow::Result<()> {
-        policies.iter().try_for_each(|options| self.check_policy(options, work))?;
-        self.check_workload(work)
+    pub fn check_for(&self, work: &Work, options: &Options) -> anyhow::Result<()> {
+        let run = self.settled(work, &options.policy)?;
+        run.check_policy(options, work)?;
+        run.check_workload(work)
     }
 
     /// Refuses what a policy cannot honour, or cannot on this workload.
@@ -278,36 +289,30 @@ impl Run {
                 "{--weights} has no effect under {--queue=slurm} without a {--slurm-conf} that has PriorityWeightFairshare"
             )
         );
+        let changes_clock = self.offered_load().is_some() && work.scales_arrivals();
         let is_cut = !work.is_generated() && history.end_us >= self.until_us();
         ensure!(
-            !(is_cut && self.drain && traces::traits(&history.source).is_google_2011),
+            !(is_cut && self.drains() && traces::traits(&history.source).is_google_2011),
             problem!(
                 UnfitTrace,
                 "{--drain} needs the rows after {--until}, which say when tasks end"
             )
         );
         ensure!(
-            !is_cut || self.drain || !history.gangs || self.offered_load.is_empty(),
+            !is_cut || self.drains() || !changes_clock,
             problem!(
                 UnfitTrace,
                 "{--offered-load} changes the clock of a job log: add {--drain=true}, and {--until} chooses its jobs"
             )
         );
-        ensure!(
-            self.offered_load.len() < 2,
-            problem!(
-                BadValue,
-                "{--offered-load} takes one value here; a study (`experiments run`) can vary it"
-            )
-        );
-        if !self.offered_load.is_empty() {
+        if self.offered_load().is_some() {
             work.check_offered_load(self.initial_state()).of_option("offered-load")?;
         }
         if self.fewest_machines.is_some() {
             work.check_resizable(self.initial_state()).of_option("fewest-machines")?;
         }
         // An offered load changes the length of a job log.
-        if self.drain || history.gangs && !self.offered_load.is_empty() {
+        if self.drains() || changes_clock {
             return self.check_samples(work.window_us());
         }
         self.check_window(work, work.window_until_us(self.until.map(TimeArg::micros)))

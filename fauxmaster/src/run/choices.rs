@@ -50,6 +50,8 @@ pub enum AfterEvictionName {
     Continue,
     /// The task loses its progress and starts over.
     Restart,
+    /// A preempted task keeps its progress, and one that loses its machine starts over.
+    Suspend,
 }
 
 /// The rule that chooses the victims of a preemption.

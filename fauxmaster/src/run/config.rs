@@ -13,27 +13,29 @@ use super::choices::{
     AfterEvictionName, AveragesEnd, ChildrenName, CommitName, ConflictsName, InitialState,
     NeverRanName, PreemptionName, Preset, RackName, ReclaimName, RulesName, UsageClock,
 };
+use super::defaults::Edition;
 use super::queues;
 use super::renting::{AutoscalerName, PowerModelName};
 use super::values::{
-    AwayArg, BandRatioArg, BandSharesArg, DecisionTimeArg, FactorArg, MoveCostArg, RightSizeArg,
-    SchedulersArg, ShareArg, TimeArg, steps,
+    AwayArg, BandRatioArg, BandSharesArg, DecisionTimeArg, FactorArg, LoadArg, MoveCostArg,
+    RightSizeArg, SchedulersArg, ShareArg, TimeArg, steps,
 };
 use crate::args::{AccountingName, QueueName, RatioArg};
 use crate::autoscaling::{LimitsName, ScaleName};
 use crate::reading::WindowArgs;
 
-/// The policy unless another is named.
-pub(super) const POLICY: &str = "borg-hybrid";
-
 /// All that decides the result of a replay.
 ///
-/// An option whose default depends on others is `None` until [`RunConfig::resolve`] fills it in. A stored file that lacks
-/// an option means its default.
+/// An option whose default depends on others is `None` until [`RunConfig::resolve`] or
+/// [`Run::settled`](super::Run::settled) fills it in. A stored file that lacks an option means the default of its edition.
 #[derive(Args, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[command(about = None, long_about = None)]
 #[serde(default, deny_unknown_fields)]
 pub struct RunConfig {
+    /// The release whose defaults apply.
+    #[arg(skip)]
+    #[serde(default = "Edition::unnamed")]
+    pub edition: Edition,
     /// Trace to read, as a path or FORMAT:PATH (--help lists the formats).
     #[arg(long, value_name = "TRACE", default_value = "google-2011-4h", long_help = traces::Format::help())]
     pub trace: String,
@@ -57,25 +59,33 @@ pub struct RunConfig {
     #[arg(long, value_name = "TIME")]
     pub until: Option<TimeArg>,
     /// How to place the tasks that exist when the trace starts.
-    #[arg(long, value_enum, default_value_t = InitialState::Recorded)]
-    pub start: InitialState,
+    ///
+    /// The default is `empty` for Google's 2011 trace, and with --offered-load or --fewest-machines. Otherwise it is
+    /// `recorded`.
+    #[arg(long, value_enum)]
+    pub start: Option<InitialState>,
     /// Keep running after the last arrival until the jobs finish.
     ///
     /// The replay ends when no task with a finite run time is running or can start. Tasks that never end keep their
     /// resources, and are reported as censored (unfinished). For a job log, --until then stops only the arrivals.
-    #[arg(long)]
-    pub drain: bool,
-    /// Initial period to exclude from all metrics [default: 1h]
     ///
-    /// The period is excluded because the trace's original scheduler placed the tasks that run at the start. For a
-    /// job table or a Kubernetes recording, the default is 0s.
+    /// This is the default, except for Google's traces and Kubernetes recordings, and with --until, --fewest-machines,
+    /// --scale or --auto-limits. --drain=false turns it off.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
+    pub drain: Option<bool>,
+    /// Initial period to exclude from all metrics.
+    ///
+    /// The default is 1h for a trace that begins with running tasks, such as Google's. It is 0s for a trace that begins
+    /// with an empty cell, for a list of jobs and for a Kubernetes recording.
     /// A --recorded schedule that is too short for the default has no warm-up.
     #[arg(long, value_name = "TIME")]
     pub warm_up: Option<TimeArg>,
-    /// When averages over time, such as the allocation, end [default: end]
+    /// When averages over time, such as the allocation, end [default: arrivals]
     ///
     /// With `arrivals`, they leave out the time in which the cell drains. Waits, counts and costs still cover the whole
     /// replay. If nothing arrives after the warm-up, the averages do too.
+    ///
+    /// If the jobs arrive in less time than the mean job runs, they are one batch, and the default is `end`.
     #[arg(long, value_enum, value_name = "WHEN")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub average_until: Option<AveragesEnd>,
@@ -83,7 +93,7 @@ pub struct RunConfig {
     #[arg(long, value_name = "TIME", default_value = "1h")]
     pub sample_every: TimeArg,
 
-    /// Placement policy: shape-fit-2 (recommended), least-loss, kube-1.34, or more from `fauxmaster policies` [default: borg-hybrid]
+    /// Placement policy: least-loss, borg-hybrid, kube-1.34, or more from `fauxmaster policies` [default: least-loss]
     ///
     /// `kube:PATH` reads a profile from a KubeSchedulerConfiguration file. `kube:PATH#SCHEDULER` selects the profile
     /// by its scheduler name, and `kube-1.34:PATH` selects the Kubernetes version.
@@ -127,9 +137,10 @@ pub struct RunConfig {
     ///
     /// Kubernetes policies apply the default topology spread constraints of a Deployment. Borg policies apply the
     /// failure-domain term of their score.
-    #[arg(long)]
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub spread_services: bool,
+    ///
+    /// This is the default for a trace with services. --spread-services=false makes their replicas bare pods.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
+    pub spread_services: Option<bool>,
     /// Assign machines to N racks in turn, if the trace has no racks.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -151,22 +162,22 @@ pub struct RunConfig {
     /// By default, the processors of an SWF log form one pool, and a job takes the first free ones. With this option,
     /// the policy chooses the processors. Other trace formats are not affected.
     ///
-    /// This option is implied by any policy other than the default, and by the options for accounting, decision
+    /// This option is implied by a custom policy or `+optimizer`, and by the options for accounting, decision
     /// times, cells, rules, migration, speeds and prices.
     #[arg(long)]
     pub per_processor: bool,
     /// Use settings that were fitted to a recorded cell.
     ///
-    /// A preset sets --decision-time, --spread, --grace-period and --usage-ratio. Options that you give explicitly
-    /// override the preset.
+    /// The preset sets `--policy borg-hybrid --queue round-robin --start recorded --after-eviction continue --pass-every 1s
+    /// --spread-services=false --spread`, and fitted values of --decision-time, --grace-period and --usage-ratio. Options
+    /// that you give explicitly override the preset.
     #[arg(long, value_enum)]
     #[serde(skip)]
     pub preset: Option<Preset>,
 
-    /// How tasks count against capacity; non-Google traces default to `limits` [default: reclaimed]
+    /// How tasks count against capacity [default: limits]
     ///
-    /// For traces other than Google's, and with a real kube-scheduler, the default is `limits`, unless you give
-    /// --usage-ratio, --band-ratio, --preset or --reclaim.
+    /// With --usage-ratio, --band-ratio, --preset or --reclaim, the default is `reclaimed`.
     #[arg(long, value_enum)]
     pub accounting: Option<AccountingName>,
     /// Fraction of its limit that each task reserves [default: cpu=0.27,ram=0.79]
@@ -183,12 +194,12 @@ pub struct RunConfig {
     /// The usual columns are id (or service, or pod), time, cpu and ram. Each row gives the usage of one task from that
     /// time until the next row. Prometheus' JSON, Grafana's CSV and a file per virtual machine are read too.
     ///
-    /// `--usage trace` reads the trace's own usage table, however large it is. `--usage model` adds synthetic usage
+    /// Without a file, the trace's own usage is read. `--usage model` adds synthetic usage
     /// where the trace has none, from the model that --reclaim uses.
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Vec::is_empty", with = "super::usage::one_or_several")]
     pub usage: Vec<String>,
-    /// Clock on which batch jobs read their --usage [default: trace]
+    /// Clock on which batch jobs read their --usage [default: progress]
     ///
     /// With `progress`, a job that waits, restarts or slows down takes its usage along, counted from its recorded start.
     /// Services always follow the trace's clock.
@@ -220,10 +231,13 @@ pub struct RunConfig {
     #[arg(long, value_enum, value_name = "RULE", num_args = 0..=1, default_missing_value = "autopilot")]
     pub auto_limits: Option<LimitsName>,
 
-    /// Queue discipline, or `policy` for the placement policy's own order [default: policy]
+    /// Order or discipline of the queue.
     ///
-    /// `policy`, `round-robin`, `fifo` and `largest-first` order the tasks within each priority, and start every task
-    /// that fits. The other values are disciplines of the batch queue.
+    /// `round-robin`, `fifo` and `largest-first` order the tasks within each priority, and start every task that fits.
+    /// The other values are disciplines of the batch queue.
+    ///
+    /// The default is `slurm` for Slurm's files, and `easy` for other traces with gangs and time limits. Otherwise tasks
+    /// are served in the order of submission. That differs from `fifo` only in that Kubernetes keeps its back-off.
     #[arg(long, value_parser = queues())]
     pub queue: Option<String>,
     /// Give the queue discipline actual run times, not requested ones.
@@ -268,9 +282,8 @@ pub struct RunConfig {
 
     /// Rules for queueing, stopping and starting tasks [default: replay]
     ///
-    /// Use `master-6` to predict a live cell. A preempted task then keeps its place in the queue, and time limits are
-    /// always enforced. `master-6` and `master` also change the defaults to
-    /// `--after-eviction restart --pass-every 0s --grace-period 10s --start-delay 100ms`.
+    /// Use `master-6` to predict a live cell. A preempted task then keeps its place in the queue, and without --queue
+    /// the users take turns. `master-6` and `master` also change the defaults to `--grace-period 10s --start-delay 100ms`.
     #[arg(long, value_enum)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rules: Option<RulesName>,
@@ -284,7 +297,7 @@ pub struct RunConfig {
     #[arg(long, value_name = "TIME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start_delay: Option<TimeArg>,
-    /// Interval between scheduling passes [default: 1s]
+    /// Interval between scheduling passes [default: 0s]
     ///
     /// With 0s, the scheduler runs after every event.
     #[arg(long, visible_alias = "scheduling-interval", value_name = "TIME")]
@@ -319,9 +332,9 @@ pub struct RunConfig {
     #[arg(long, value_enum)]
     pub commit: Option<CommitName>,
 
-    /// What happens to an evicted task's progress [default: continue]
+    /// What happens to an evicted task's progress [default: restart]
     ///
-    /// For a Kubernetes recording, the default is restart.
+    /// With --preemption-cost, or a discipline that suspends jobs (srtf, tiresias), the default is `suspend`.
     #[arg(long, value_enum)]
     pub after_eviction: Option<AfterEvictionName>,
     /// Run time after which a simulated task saves its progress.
@@ -373,9 +386,8 @@ pub struct RunConfig {
     #[arg(long, value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spot_series: Option<String>,
-    /// How a machine's power rises from idle to peak with its load [default: linear]
+    /// How a machine's power rises from idle to peak with its load [default: busier]
     #[arg(long, value_enum)]
-    #[serde(skip_serializing_if = "PowerModelName::is_default")]
     pub power_model: Option<PowerModelName>,
     /// Table of carbon intensity over time.
     ///
@@ -408,14 +420,18 @@ pub struct RunConfig {
     /// The offered load is the mean demand for the scarcest resource, divided by its capacity. Demand is counted
     /// according to --accounting, as if no task ever waited.
     ///
-    /// For a job log, the replay scales the times between arrivals. For other traces, it removes or clones machines,
-    /// which requires --start empty.
-    #[arg(long, value_name = "LOAD", value_delimiter = ',')]
-    pub offered_load: Vec<FactorArg>,
+    /// For a job table or log, the replay scales the times between arrivals. For other traces, and for services alone, it
+    /// removes or clones machines.
+    ///
+    /// The default for Google's 2011 trace is 0.95, unless an option chooses the start, the accounting, the machines or
+    /// the load. `none` keeps the trace's own load.
+    #[arg(long, value_name = "LOAD")]
+    #[serde(deserialize_with = "super::stored::load")]
+    pub offered_load: Option<LoadArg>,
     /// Search for the fewest machines that can run the workload.
     ///
     /// A set of randomly chosen machines suffices if at most SHARE of each resource's demand waits. Without a value,
-    /// SHARE is 0.2%. The report describes the replay on the smallest set found. Requires --start empty.
+    /// SHARE is 0.2%. The report describes the replay on the smallest set found.
     #[arg(long, value_name = "SHARE", num_args = 0..=1, default_missing_value = "0.2%")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fewest_machines: Option<ShareArg>,
@@ -501,43 +517,68 @@ pub(super) static UNSTATED: LazyLock<RunConfig> = LazyLock::new(|| {
     RunConfig::from_arg_matches(&matches).expect("every option has a default")
 });
 
-/// The same with the defaults that only `--rules` and an export change.
+/// The same with their defaults.
 pub(super) static DEFAULT: LazyLock<RunConfig> =
-    LazyLock::new(|| UNSTATED.clone().with_defaults_of_rules());
+    LazyLock::new(|| UNSTATED.clone().unchecked().config);
 
 impl Default for RunConfig {
     fn default() -> Self {
-        DEFAULT.clone()
+        UNSTATED.clone()
     }
 }
 
 impl RunConfig {
-    /// Returns the options of an empty command line, which leaves all to `--rules` and to an export.
-    #[must_use]
-    pub fn unstated() -> Self {
-        UNSTATED.clone()
-    }
-
     /// Returns the name of the policy.
     #[must_use]
     pub fn policy_name(&self) -> &str {
         match &self.policy {
             _ if self.recorded => replay::Scenario::RECORDED,
             Some(name) => name,
-            None => POLICY,
+            None => self.edition.policy(),
         }
+    }
+
+    /// Returns the value of `--queue`, which is empty for the order of submission.
+    #[must_use]
+    pub fn queue(&self) -> &str {
+        self.queue.as_deref().unwrap_or_default()
     }
 
     /// Returns the discipline that `--queue` names, if it names one and not an order.
     #[must_use]
     pub fn discipline(&self) -> Option<&str> {
-        QueueName::from_str(self.queue(), false).is_err().then_some(self.queue())
+        self.queue
+            .as_deref()
+            .filter(|name| scheduler::queue::DISCIPLINES[1..].iter().any(|it| it.name == *name))
     }
 
-    /// Returns the order of the tasks that no discipline orders.
+    /// Returns the order of the tasks that no discipline orders, unless that is left to the policy.
     #[must_use]
-    pub fn order(&self) -> QueueName {
-        QueueName::from_str(self.queue(), false).unwrap_or(QueueName::Fifo)
+    pub fn order(&self) -> Option<QueueName> {
+        Some(match self.queue.as_deref()? {
+            super::stored::OWN_ORDER => QueueName::Policy,
+            name => QueueName::from_str(name, false).unwrap_or(QueueName::Fifo),
+        })
+    }
+
+    pub(crate) fn has_master_rules(&self) -> bool {
+        matches!(self.rules, Some(RulesName::Master | RulesName::Master6))
+    }
+
+    /// Whether the replay goes on until its jobs have ended.
+    #[must_use]
+    pub fn drains(&self) -> bool {
+        self.drain == Some(true)
+    }
+
+    pub(super) fn spreads_services(&self) -> bool {
+        self.spread_services == Some(true)
+    }
+
+    /// Returns the offered load that the replay sets.
+    #[must_use]
+    pub fn offered_load(&self) -> Option<f64> {
+        Some(self.offered_load?.0?.0.value())
     }
 
     /// Returns the order that `--queue` gives every policy, if it names one.
@@ -565,30 +606,17 @@ impl RunConfig {
         all
     }
 
-    /// Returns the options that differ from an empty command line, without `--`, each with its value unless it is a flag.
-    #[must_use]
-    pub fn arguments(&self) -> Vec<(String, Option<String>)> {
-        let mut all = self.differences(&self.baseline());
-        all.retain(|it| {
-            it.0 != "accounting"
-                || self.reclaim.is_none()
-                || self.accounting != Some(AccountingName::Reclaimed)
-        });
-        all
-    }
-
-    /// Does the same for the options that differ from those of `other`.
-    pub(super) fn differences(&self, other: &Self) -> Vec<(String, Option<String>)> {
+    /// Returns the options whose values differ from those in `other`, without `--`, each with its value unless it is a flag.
+    pub(super) fn differences(&self, other: &Map<String, Value>) -> Vec<(String, Option<String>)> {
         let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let is_list = |id: &str| {
-            PARSER.get_arguments().any(|it| it.get_id() == id && it.get_value_delimiter().is_some())
-        };
-        let (other, mut all) = (other.to_json(), Vec::new());
+        let mut all = Vec::new();
         for (id, value) in self.to_json().iter().filter(|(id, it)| other.get(*id) != Some(it)) {
+            let Some(arg) = PARSER.get_arguments().find(|arg| arg.get_id() == id) else { continue };
             let values = match value {
+                Value::Bool(false) if arg.get_action().takes_values() => vec![Some(text(value))],
                 Value::Null | Value::Bool(false) => Vec::new(),
                 Value::Bool(true) => vec![None],
-                Value::Array(items) if is_list(id) => {
+                Value::Array(items) if !items.is_empty() && arg.get_value_delimiter().is_some() => {
                     vec![Some(items.iter().map(text).collect::<Vec<_>>().join(","))]
                 }
                 Value::Array(items) => items.iter().map(text).map(Some).collect(),

@@ -11,9 +11,9 @@ use warnings::{Code, Problem, problem};
 use self::Feature as F;
 use super::Run;
 use super::choices::PreemptionName;
-use super::config::DEFAULT;
+
 use super::renting::AutoscalerName::{PerTask, WaitThenRent};
-use crate::args::AccountingName;
+use crate::args::{AccountingName, QueueName};
 use crate::kube::real;
 
 /// A feature that excludes another.
@@ -232,9 +232,9 @@ impl Run {
             (F::LargestFirst, self.ordering() == Some(Ordering::LargestFirst)),
             (F::MasterRules, self.has_master_rules()),
             (F::Migration, self.migrate.is_some()),
-            (F::OfferedLoad, !self.offered_load.is_empty()),
+            (F::OfferedLoad, self.offered_load().is_some()),
             (F::Optimizer, policy.ends_with(Options::OPTIMISED)),
-            (F::Queue, self.queue != DEFAULT.queue),
+            (F::Queue, self.order().is_some_and(|order| order != QueueName::Policy)),
             (F::Real, real::is_named(policy)),
             (F::Reclamation, self.accounting_name() == AccountingName::Reclaimed),
             (F::Schedulers, self.schedulers.is_some()),
@@ -243,7 +243,10 @@ impl Run {
             (F::KubeRecording, self.is_kube_recording()),
             (
                 F::AddedRules,
-                self.cells.is_some() || self.spread || self.spread_services || self.taint_gpu_nodes,
+                self.cells.is_some()
+                    || self.spread
+                    || self.spreads_services()
+                    || self.taint_gpu_nodes,
             ),
             (F::RightSize, self.right_size.is_some()),
             (F::MoreFailures, self.machines_fail.is_some()),

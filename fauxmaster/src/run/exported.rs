@@ -5,13 +5,12 @@ use replay::{Options, Scenario};
 use scheduler::Policy;
 use serde_json::{Map, Value};
 use traces::google_2019::settings::ExportSettings;
-use traces::name::TraceName;
 
 use super::config::UNSTATED;
-use super::{Run, RunConfig};
+use super::{Edition, Run, RunConfig};
 
 /// The options about the scheduler and the time that counts. Another value for the first of a group leaves all of that group out.
-const GROUPS: [&[&str]; 13] = [
+const GROUPS: [&[&str]; 14] = [
     &["warm_up"],
     &["average_until"],
     &["drain"],
@@ -33,6 +32,7 @@ const GROUPS: [&[&str]; 13] = [
     &["schedulers", "service_decision_time", "commit"],
     &["migrate", "migration_budget"],
     &["gang_rack"],
+    &["spread_services"],
 ];
 
 /// Those that hold for whichever discipline reads them.
@@ -51,17 +51,20 @@ fn is_built_in(policy: &str) -> bool {
 }
 
 impl Run {
-    /// Returns the settings for an export of this replay.
+    /// Returns the settings for an export of this replay, which is [settled](Run::settled).
     pub(crate) fn export_settings(&self) -> anyhow::Result<ExportSettings> {
         if self.is_recorded() {
             return Ok(ExportSettings::of(&self.trace)?.unwrap_or(ExportSettings::new(Map::new())));
         }
-        let (baseline, mut options) = (self.baseline().to_json(), self.to_json());
-        options.retain(|name, value| is_carried(name) && baseline.get(name) != Some(value));
+        let mut options = self.to_json();
+        options.retain(|name, value| is_carried(name) && !value.is_null());
         if !self.has_fixed_ratios() {
             options.remove("usage_ratio");
         }
         let mut settings = ExportSettings::new(options);
+        if self.edition == Edition::V0_6 {
+            settings = settings.of_0_6();
+        }
         if !is_built_in(self.policy_name()) {
             for &name in GROUPS.into_iter().filter(|group| group.contains(&"policy")).flatten() {
                 settings.options.remove(name);
@@ -98,53 +101,54 @@ impl Run {
 
 impl RunConfig {
     /// Takes the settings of an export for the options that are not given, as far as they go with those that are.
-    /// `policies` are those of a comparison, if any are named.
     ///
     /// # Errors
     /// If the settings are wrong.
-    pub fn with_trace_settings(mut self, policies: &[String]) -> anyhow::Result<Self> {
+    pub fn with_trace_settings(mut self) -> anyhow::Result<Self> {
         if self.ignore_settings {
             return Ok(self);
         }
         self.trace = std::mem::take(&mut self.reading).trace(&self.trace)?;
         let Some(settings) = ExportSettings::of(&self.trace)? else { return Ok(self) };
         let about = format!("{}: {}", self.trace, ExportSettings::FILE);
-        self.with_settings(&settings, policies).context(about)
+        self.with_settings(&settings).context(about)
     }
 
-    fn with_settings(
-        mut self,
-        settings: &ExportSettings,
-        policies: &[String],
-    ) -> anyhow::Result<Self> {
-        let theirs = checked(&settings.options)?;
+    fn with_settings(mut self, settings: &ExportSettings) -> anyhow::Result<Self> {
+        if settings.is_of_0_6() {
+            self.edition = Edition::V0_6;
+        }
+        let theirs = checked(&settings.options, self.edition)?;
         // From here on the options say it all, also in a checkpoint or a manifest.
         self.ignore_settings = true;
         if self.policy_name() == Scenario::RECORDED {
             return Ok(Self { warm_up: self.warm_up.or(theirs.warm_up), ..self });
         }
-        let trace = TraceName::new(&self.trace);
-        if self.preset.is_some() {
-            self.complete_accounting(&trace, policies);
-            self.apply_preset();
-        }
+        self.apply_preset();
         let (given, unstated) = (self.to_json(), UNSTATED.to_json());
         let is_given = |name: &str| given.get(name) != unstated.get(name);
         let singles = OF_DISCIPLINES.iter().map(std::slice::from_ref);
         for group in GROUPS.into_iter().chain(singles) {
             let first = group[0];
             let is_replaced = match first {
-                "policy" if !policies.is_empty() => true,
-                "drain" => !self.may_drain_unasked(&trace),
+                "drain" => !self.may_drain_unasked(),
                 "accounting" => group.iter().any(|it| is_given(it)),
                 "rules" if is_given(first) => self.has_master_rules() != theirs.has_master_rules(),
                 _ => is_given(first) && given.get(first) != theirs.to_json().get(first),
             };
             for &name in group.iter().filter(|it| !is_replaced && !is_given(it)) {
                 let Some(value) = settings.options.get(name) else { continue };
+                // The default of such a discipline is a part of it.
+                if name == "after_eviction"
+                    && is_given("queue")
+                    && self.suspends()
+                    && !theirs.suspends()
+                {
+                    continue;
+                }
                 let changed = self.with_option(name, value)?;
-                let refusal = changed.refusal(policies);
-                if refusal.is_none() || refusal == self.refusal(policies) {
+                let refusal = changed.refusal();
+                if refusal.is_none() || refusal == self.refusal() {
                     self = changed;
                 }
             }
@@ -158,31 +162,25 @@ impl RunConfig {
         serde_json::from_value(all.into()).with_context(|| format!("field `options.{name}`"))
     }
 
-    fn refusal(&self, policies: &[String]) -> Option<String> {
-        let own = [self.policy_name().to_owned()];
-        let queues: Vec<String> = self.queue().split(',').map(str::to_owned).collect();
-        let run =
-            self.clone().resolve_among(if policies.is_empty() { &own } else { policies }, &queues);
-        run.err().map(|error| format!("{error:#}"))
+    fn refusal(&self) -> Option<String> {
+        let queues: Vec<String> =
+            self.queue.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect();
+        self.clone().resolve_among(&queues).err().map(|error| format!("{error:#}"))
     }
 }
 
 /// Returns the options of an export, if they are right by themselves.
-fn checked(options: &Map<String, Value>) -> anyhow::Result<RunConfig> {
-    let mut config = UNSTATED.clone();
+fn checked(options: &Map<String, Value>, edition: Edition) -> anyhow::Result<RunConfig> {
+    let mut config = RunConfig { edition, ..RunConfig::default() };
     for (name, value) in options {
         ensure!(is_carried(name), "field `options.{name}`: an export carries no such option");
         config = config.with_option(name, value)?;
     }
-    let policy = [config.policy_name().to_owned()];
-    ensure!(
-        is_built_in(&policy[0]),
-        "field `options.policy`: {:?} is no built-in policy",
-        policy[0]
-    );
+    let policy = config.policy_name();
+    ensure!(is_built_in(policy), "field `options.policy`: {policy:?} is no built-in policy");
     ensure!(config.sample != Some(0), "field `options.sample`: it is at least 1");
-    let run = config.clone().unchecked(&policy);
+    let run = config.clone().unchecked();
     run.queueing()?;
-    run.with_queue(config.queue()).check(&policy)?;
+    config.queue.as_ref().map_or_else(|| run.clone(), |name| run.with_queue(name)).check()?;
     Ok(config)
 }

@@ -3,30 +3,33 @@
 //! In: a [`RunConfig`], which the command line, a study and Python fill. Out: the
 //! [`Work`] and the [`replay::Options`] that the engine takes. Every front end goes through the same steps:
 //!
-//! 1. [`RunConfig::resolve`] fills in the defaults that depend on other options, and refuses what does not go together.
+//! 1. [`RunConfig::resolve`] fills in the defaults that need only the name of the trace, and refuses what does not go together.
 //! 2. [`Run::options`] finds the policy.
 //! 3. [`Run::read`] reads the trace.
-//! 4. [`Run::prepare`] changes the workload as asked.
+//! 4. [`Run::prepare`] fills in [the other defaults](Run::settled), and changes the workload as asked.
 //!
-//! Only values count, never whether the user wrote them, so writing a default changes nothing. An export has its own defaults.
+//! A run that states all its [settings](Run::settings) is the same run. An export has its own defaults.
 //!
 //! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
-//! - `resolve` and `rules`: the defaults. `exported`: those that an export brings. `exclusions`: features that do not combine. `check`: all other refusals.
+//! - `defaults`: their defaults, which `resolve` fills in. `exported`: those that an export brings. `stored`: those of earlier
+//!   releases. `exclusions`: features that do not combine. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace. `speeds`: those about speeds.
 //!   `renting`: those about machines that cost. `usage`: those about usage. `services`: spreading, deployments and failures.
 
 mod check;
 pub mod choices;
 mod config;
+mod defaults;
 mod exclusions;
 mod exported;
 mod queues;
 mod renting;
 mod resolve;
-mod rules;
+
 mod services;
 mod settings;
 mod speeds;
+pub(crate) mod stored;
 mod usage;
 pub mod values;
 mod workload;
@@ -42,6 +45,7 @@ use traces::name::TraceName;
 pub use self::check::check_recorded;
 use self::choices::CommitName;
 pub use self::config::RunConfig;
+pub use self::defaults::{Edition, POLICY, SUSPENDING};
 pub(crate) use self::exclusions::exclude_order;
 pub use self::exclusions::{Feature, exclude, exclusion_table};
 pub use self::queues::queues;
@@ -84,6 +88,8 @@ pub struct Run {
     config: RunConfig,
     /// The parsed form of `config.trace`.
     trace_name: Arc<TraceName>,
+    /// Whether it has the defaults that depend on the content of the trace.
+    is_settled: bool,
 }
 
 impl Deref for Run {
@@ -97,7 +103,7 @@ impl Deref for Run {
 impl Run {
     /// Returns a run on the same trace with other resolved options.
     fn with_config(&self, config: RunConfig) -> Self {
-        Self { config, trace_name: Arc::clone(&self.trace_name) }
+        Self { config, trace_name: Arc::clone(&self.trace_name), is_settled: self.is_settled }
     }
 
     /// Returns the parsed name of the trace.
@@ -106,7 +112,7 @@ impl Run {
         &self.trace_name
     }
 
-    /// Returns the same run under another of the policies that it was [resolved for](RunConfig::resolve_for).
+    /// Returns the same run under another policy, which is not checked.
     #[must_use]
     pub fn with_policy(&self, name: &str) -> Self {
         self.with_config(RunConfig { policy: Some(name.to_owned()), ..self.config.clone() })
@@ -143,7 +149,7 @@ impl Run {
     /// Returns the time at the beginning that counts in no metric.
     #[must_use]
     pub fn warm_up_time(&self) -> TimeArg {
-        self.config.warm_up.unwrap_or(resolve::WARM_UP)
+        self.config.warm_up.unwrap_or(defaults::NO_TIME)
     }
 
     /// Returns all that decides the result beside the trace's files and the program: the key of checkpoints and of
@@ -162,15 +168,46 @@ impl Run {
         Ok(key.into())
     }
 
-    /// Returns the options that a report's heading does not state, each after a space.
+    /// Returns every setting as an argument of the command line, except the trace and the seed.
+    #[must_use]
+    pub fn settings(&self) -> Vec<String> {
+        let mut all = self.differences(&serde_json::Map::new());
+        // The trace brings the edition of an export again, and with it the order that no command can state.
+        all.retain(|(name, value)| {
+            !["trace", "seed", "ignore-settings"].contains(&name.as_str())
+                && (name != "queue" || value.as_deref() != Some(stored::OWN_ORDER))
+        });
+        let written = |(name, value)| match value {
+            Some(value) => format!("--{name}={value}"),
+            None => format!("--{name}"),
+        };
+        all.into_iter().map(written).collect()
+    }
+
+    /// Returns the options that differ from the defaults and that a report's heading does not state, each after a space.
+    /// Ask a run that is not [settled](Run::settled).
     #[must_use]
     pub fn changes(&self) -> String {
         self.changes_among(|name| !IN_HEADING.contains(&name))
     }
 
     pub(crate) fn changes_among(&self, is_wanted: impl Fn(&str) -> bool) -> String {
-        let all = self.arguments().into_iter().filter(|(name, _)| is_wanted(name));
+        let RunConfig { edition, rules, ref trace, .. } = self.config;
+        let bare = RunConfig { edition, trace: trace.clone(), ..RunConfig::default() };
+        let mut usual = bare.clone().unchecked().config;
+        if rules.is_some() {
+            let of_rules = RunConfig { rules, ..bare }.unchecked();
+            (usual.after_eviction, usual.pass_every) =
+                (of_rules.after_eviction, of_rules.pass_every);
+        }
+        if self.is_recorded() {
+            usual = self.unchanged();
+        }
+        usual.repair_time = Some(defaults::REPAIR_TIME);
+        let all =
+            self.differences(&usual.to_json()).into_iter().filter(|(name, _)| is_wanted(name));
         all.map(|(name, value)| match value {
+            Some(value) if value == "false" => format!(" --{name}={value}"),
             Some(value) => format!(" --{name} {value}"),
             None => format!(" --{name}"),
         })

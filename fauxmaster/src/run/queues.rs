@@ -55,7 +55,7 @@ impl RunConfig {
 }
 
 impl Run {
-    /// Returns the same run under one of the queues that it was [resolved for](RunConfig::resolve_among), without the
+    /// Returns the same run under one of the queues that it was [resolved among](RunConfig::resolve_among), without the
     /// options that this one does not read.
     #[must_use]
     pub fn with_queue(&self, name: &str) -> Self {

@@ -5,6 +5,7 @@ use cell::Machine;
 use cell::cost::Terms;
 use clap::ValueEnum;
 use replay::Options;
+use replay::scenario::PowerLoad;
 use scheduler::ClusterAutoscaler;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -14,9 +15,9 @@ use traces::series::carbon::read_carbon;
 use traces::series::spot::read_spot_supply;
 use warnings::{Problem, Warning, problem};
 
-use super::Run;
 use super::exclusions::Feature;
 use super::values::TimeArg;
+use super::{Edition, Run};
 use crate::problems::OfOption;
 use crate::reading::read_input;
 use crate::work::Work;
@@ -39,18 +40,15 @@ pub enum AutoscalerName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PowerModelName {
-    /// Power rises linearly with CPU load.
-    Linear,
-    /// Power rises with the square root of CPU load.
+    /// Power rises linearly with the higher of the CPU load and the allocated share of GPUs.
+    Busier,
+    /// Power rises with the square root of that load.
     Sqrt,
-    /// Power rises linearly with the allocated share of GPUs, or with CPU load on a machine without GPUs.
+    /// Power rises linearly with the CPU load alone.
+    Linear,
+    /// Power rises linearly with the allocated share of GPUs, if there are any. Only stored runs of release 0.6 have this.
+    #[value(skip)]
     Gpu,
-}
-
-impl PowerModelName {
-    pub(super) fn is_default(name: &Option<Self>) -> bool {
-        matches!(name, None | Some(Self::Linear))
-    }
 }
 
 impl Work {
@@ -202,7 +200,11 @@ impl Run {
             )
         );
         ensure!(
-            self.carbon.is_none() && PowerModelName::is_default(&self.power_model)
+            self.carbon.is_none()
+                && matches!(
+                    self.power_model,
+                    None | Some(PowerModelName::Busier | PowerModelName::Linear)
+                )
                 || work.has_terms(|it| it.power.is_some()),
             problem!(
                 UnfitTrace,
@@ -217,15 +219,11 @@ impl Run {
     }
 
     /// Lets the autoscaler or the hook `provision` rent the nodes of a Kubernetes recording.
-    pub(super) fn open_pools(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
-        let rents = |options| self.autoscaler.is_some() || work.provision_hook(options).is_some();
-        if work.recording.cell.kube_recording().is_none() || !policies.iter().any(rents) {
+    pub(super) fn open_pools(&self, work: &mut Work, options: &Options) -> anyhow::Result<()> {
+        let rents = self.autoscaler.is_some() || work.provision_hook(options).is_some();
+        if work.recording.cell.kube_recording().is_none() || !rents {
             return Ok(());
         }
-        ensure!(
-            policies.iter().all(rents),
-            "the hook `provision` replaces the recorded nodes, so all policies need it"
-        );
         traces::kube::rent_from_pools(&mut work.recording).map_err(anyhow::Error::msg)
     }
 
@@ -235,7 +233,12 @@ impl Run {
         let Work { scenario, recording, warnings, .. } = work;
         scenario.autoscaler = self.cluster_autoscaler()?;
         scenario.has_sqrt_power = self.power_model == Some(PowerModelName::Sqrt);
-        scenario.has_gpu_power = self.power_model == Some(PowerModelName::Gpu);
+        scenario.power_load = match self.power_model {
+            Some(PowerModelName::Gpu) => PowerLoad::Gpus,
+            Some(PowerModelName::Linear) => PowerLoad::Cpu,
+            Some(PowerModelName::Sqrt) if self.edition == Edition::V0_6 => PowerLoad::Cpu,
+            Some(PowerModelName::Busier | PowerModelName::Sqrt) | None => PowerLoad::Busier,
+        };
         scenario.spot_life_us = self
             .spot_rate
             .map(|it| it.0.value())
@@ -269,15 +272,7 @@ impl Run {
             (work.rents(options), self.spot_rate.is_some() || self.spot_series.is_some());
         let all_terms = work.distinct_terms();
         let has_terms = |is_so: fn(&Terms) -> bool| all_terms.iter().any(is_so);
-        let has_powered_gpus =
-            |machine: &Machine| machine.capacity.gpu_count > 0 && machine.terms().power.is_some();
         let doubts = [
-            (
-                !work.scenario.has_gpu_power
-                    && has_terms(|terms| terms.power.is_some())
-                    && work.recording.machine_models().any(has_powered_gpus),
-                Warning::GpusDrawNoPower,
-            ),
             (!rents && has_terms(|terms| terms.is_spare), Warning::NoAutoscaler),
             (rents && !has_market && has_terms(|terms| terms.is_spot), Warning::NoSpotMarket),
             (

@@ -4,19 +4,18 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use cell::JobId;
-use replay::Options;
+
 use replay::redeploy::redeploy;
 use replay::scenario::Outages;
 use traces::history::History;
 use warnings::{Warning, problem};
 
+use super::defaults::REPAIR_TIME;
 use super::values::TimeArg;
 use super::{Run, RunConfig};
 use crate::operations::{Operations, has_racks};
 use crate::problems::OfOption;
 use crate::work::Work;
-
-pub(super) const REPAIR_TIME: TimeArg = TimeArg(Duration::from_hours(1));
 
 /// The maximum number of failures that a replay is expected to draw.
 const FAILURES_MAX: u64 = 100_000_000;
@@ -27,8 +26,8 @@ fn services(history: &History) -> impl Iterator<Item = JobId> {
 
 impl RunConfig {
     pub(super) fn operations(&self) -> Operations {
-        let Self { racks, spread_services, taint_gpu_nodes, whole_gpus, .. } = *self;
-        Operations { racks, spread_services, taint_gpu_nodes, whole_gpus }
+        let Self { racks, taint_gpu_nodes, whole_gpus, .. } = *self;
+        Operations { racks, spread_services: self.spreads_services(), taint_gpu_nodes, whole_gpus }
     }
 
     pub(super) fn outages(&self) -> Option<Outages> {
@@ -117,26 +116,13 @@ impl Run {
     }
 
     /// Gives the workload its deployments, and the cell its operators' configuration.
-    pub(super) fn operate(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
+    pub(super) fn operate(&self, work: &mut Work, seed: u64) -> anyhow::Result<()> {
         if self.operations().changes_cell() {
-            let history = &work.recording;
-            if self.spread_services
-                && services(history).all(|job| history.cell.job(job).tasks.len() < 2)
-            {
-                let is_beside_gangs = history.gangs && services(history).next().is_some();
-                work.warnings.push(Warning::NothingToSpread { is_beside_gangs });
-            }
             work.change_history(&mut |history| {
                 let services: Vec<JobId> = services(history).collect();
                 self.operations().apply(&mut history.cell, &services);
             })?;
             work.rack_count = self.racks;
-        }
-        for options in policies
-            .iter()
-            .filter(|options| self.spread_services && !options.policy.abilities().spreads)
-        {
-            work.warnings.push(Warning::NoSpreadingTerm { policy: options.name().to_string() });
         }
 
         if let Some(mean) = self.redeploy {
@@ -144,25 +130,10 @@ impl Run {
             if services(history).next().is_none() {
                 work.warnings.push(Warning::NothingToRedeploy);
             }
-            redeploy(history, mean.micros(), policies[0].seed)
+            redeploy(history, mean.micros(), seed)
                 .map_err(anyhow::Error::msg)
                 .of_option("redeploy")?;
         }
         Ok(())
-    }
-
-    /// Returns a caveat if a Kubernetes policy places the replicas of services without its default spreading.
-    pub(crate) fn spreading_caveat(
-        &self,
-        history: &History,
-        options: &Options,
-    ) -> Option<&'static str> {
-        let is_unspread = |job| {
-            let job: &cell::Job = history.cell.job(job);
-            job.tasks.len() > 1 && job.spread.is_empty() && !job.different_machines
-        };
-        (options.policy.abilities().reads_pods && history.cell.kube.is_none() && services(history).any(is_unspread)).then_some(
-            "The tasks of a trace are bare pods, which Kubernetes does not spread; --spread-services treats each service as a Deployment.",
-        )
     }
 }

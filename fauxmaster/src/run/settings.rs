@@ -20,6 +20,7 @@ use crate::args::{QueueName, choose_policy};
 use crate::kube::real::RealScheduler;
 use crate::policy_files;
 use crate::problems::OfOption;
+use crate::work::Work;
 
 fn micros(time: Option<TimeArg>) -> u64 {
     time.map_or(0, TimeArg::micros)
@@ -85,10 +86,11 @@ impl Run {
                 hold_ms: master.reservation_hold_ms,
                 margin_permille: reclaim.margin_permille(),
             }),
-            pass_every_us: self.pass_every().micros(),
+            pass_every_us: micros(self.pass_every),
             after_eviction: match self.after_eviction() {
                 AfterEvictionName::Continue => AfterEviction::Continue,
                 AfterEvictionName::Restart => AfterEviction::Restart,
+                AfterEvictionName::Suspend => AfterEviction::Suspend,
             },
             never_ran: match self.never_ran {
                 NeverRanName::Hold => NeverRan::Hold,
@@ -107,13 +109,29 @@ impl Run {
         Ok(self.ordered_and_charged(options))
     }
 
+    /// Gives the options of a policy the settings that were not known before the trace was read.
+    pub(super) fn complete(&self, mut options: Options, work: &Work) -> anyhow::Result<Options> {
+        // On one machine with all processors, a policy would only add its own limits, such as Kubernetes' number of pods.
+        if !work.recording.nodes.is_empty() && !options.policy.is_own() {
+            options.policy =
+                Policy::by_name("borg-hybrid")?.named(options.policy.name().to_owned());
+        }
+        Ok(self
+            .ordered_and_charged(Options { warm_up_us: self.warm_up_time().micros(), ..options }))
+    }
+
     /// Sets the order of the queue, and charges tasks their own reservations if they have any.
     pub(crate) fn ordered_and_charged(&self, mut options: Options) -> Options {
         options.queue = QueueChoice::from(self.order()).for_policy(&options.policy);
         // The master lets users take turns under every built-in policy, and whatever its discipline.
-        let has_no_order = self.order() == QueueName::Policy || self.discipline().is_some();
-        if self.has_master_rules() && has_no_order && !options.policy.is_own() {
+        let has_no_order = self.order().is_none_or(|order| order == QueueName::Policy);
+        if self.has_master_rules()
+            && !options.policy.is_own()
+            && (has_no_order || self.discipline().is_some())
+        {
             options.queue = QueueOrder::RoundRobin;
+        } else if self.has_master_rules() && has_no_order {
+            options.queue = options.policy.order_in_cell();
         }
         if let Some(ordering) = self.ordering() {
             options.policy = options.policy.in_order(ordering);
@@ -121,7 +139,7 @@ impl Run {
         if let Some(rule) = self.preemption {
             options.policy = options.policy.with_preemption(rule.into());
         }
-        if self.spread_services {
+        if self.spreads_services() {
             options.policy = options.policy.with_default_spreading();
         }
         if self.reclaim.is_some() || !self.band_ratio.is_empty() {
@@ -132,8 +150,8 @@ impl Run {
 
     pub(super) fn initial_state(&self) -> Start {
         match self.start {
-            InitialState::Recorded => Start::Recorded,
-            InitialState::Empty => Start::Empty,
+            Some(InitialState::Recorded) | None => Start::Recorded,
+            Some(InitialState::Empty) => Start::Empty,
         }
     }
 
@@ -146,7 +164,7 @@ impl Run {
             start: self.initial_state(),
             checks_invariants: self.check_invariants,
             is_job_table: self.trace_name.traits().is_job_table,
-            drains: self.drain,
+            drains: self.drains(),
             decision_time: self.decision_time.map(Into::into).unwrap_or_default(),
             has_master_rules: self.has_master_rules(),
             has_rules_6: self.rules == Some(super::choices::RulesName::Master6),
@@ -160,7 +178,7 @@ impl Run {
             outages: self.outages(),
             measures_exposure: self.outages().is_some()
                 || self.racks.is_some()
-                || self.spread_services,
+                || self.spreads_services(),
             schedulers: self.omega(),
             queueing: self.queueing()?,
             migration: self.migrate.map(|cost| Migration {
@@ -210,7 +228,7 @@ impl Run {
             let option = error.field.trim_end_matches("_ms").replace('_', "-");
             bail!(problem!(BadValue, "{option:--}: {reason}", option, reason = error.problem));
         }
-        queueing.takes_turns = self.order() == QueueName::RoundRobin;
+        queueing.takes_turns = self.order() == Some(QueueName::RoundRobin);
         queueing.is_oracle = self.oracle;
         queueing.preemption_us = micros(self.preemption_cost);
         ensure!(

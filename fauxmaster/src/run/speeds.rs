@@ -11,18 +11,20 @@ use traces::events::original_job;
 use traces::remarks::Remarks;
 use warnings::{Warning, problem};
 
-use super::Run;
 use super::choices::AfterEvictionName;
+use super::{Run, RunConfig};
 use crate::args::AccountingName;
 use crate::problems::OfOption;
 use crate::work::Work;
 
-impl Run {
+impl RunConfig {
     /// Whether the options let a task's run time depend on its place.
     pub(super) fn has_speeds(&self) -> bool {
         !self.speeds.is_empty() || self.cpu_contention
     }
+}
 
+impl Run {
     /// Reads the tables as one, with what there is to say about their files.
     fn speed_table(&self) -> anyhow::Result<(Speeds, Vec<Remarks>)> {
         let (mut rows, mut notes) = (BTreeMap::new(), Vec::new());
@@ -62,7 +64,7 @@ impl Run {
     pub(super) fn check_checkpoints(&self) -> anyhow::Result<()> {
         let Some(interval) = self.checkpoint_interval else { return Ok(()) };
         ensure!(
-            interval.micros() > 0 && self.after_eviction() == AfterEvictionName::Restart,
+            interval.micros() > 0 && self.after_eviction() != AfterEvictionName::Continue,
             problem!(
                 BadValue,
                 "{--checkpoint-interval} is above 0s, and does not go with {--after-eviction=continue}, which loses no work"

@@ -13,18 +13,18 @@ use traces::stream::Sizes;
 use traces::usage::size_with_usage;
 use warnings::{Warning, problem};
 
-use super::Run;
 use super::choices::UsageClock;
+use super::{Edition, Run};
 use crate::problems::OfOption;
 use crate::work::Work;
 
-/// The value of `--usage` that stands for the trace's own table.
-const OWN_TABLE: &str = "trace";
+/// The value of `--usage` that stands for the trace's own table in stored runs of release 0.6.
+pub(super) const OWN_TABLE: &str = "trace";
 
 /// The value of `--usage` that completes the trace's usage with the model of `--reclaim`.
 const MODEL: &str = "model";
 
-/// The largest trace, in bytes on disk, whose own usage is read although no option asks for it.
+/// The largest trace, in bytes on disk, whose own usage release 0.6 read although no option asked for it.
 const UNASKED_BYTES_MAX: u64 = 16 << 20;
 
 /// For `#[serde(with)]` on `--usage`. Release 0.5 stored its one value as a text, which is a part of the key of stored runs.
@@ -101,7 +101,10 @@ impl Run {
     pub(super) fn add_usage(&self, mut work: Work, sizes: Sizes) -> anyhow::Result<Work> {
         if !self.usage_files().is_empty() {
             work.read_usage(self.usage_files(), &self.table_options(), sizes).of_option("usage")?;
-        } else if work.recording.usage.is_none() && !self.history_options().reads_usage {
+        } else if work.recording.usage.is_none()
+            && self.edition == Edition::V0_6
+            && !self.history_options().reads_usage
+        {
             self.add_unasked_usage(&mut work);
         }
         Ok(work)
@@ -140,12 +143,11 @@ impl Run {
         );
     }
 
-    /// Reads the own usage of a small trace for the metrics alone. It changes no decision and not the trace's hash, and a
-    /// damaged table is no error, because earlier versions did not read it.
+    /// Reads the own usage of a small trace for the metrics alone, as a stored run of release 0.6 did. It changes no decision
+    /// and not the trace's hash, and a damaged table is no error.
     fn add_unasked_usage(&self, work: &mut Work) {
-        let Some(size) = size_with_usage(&self.trace) else { return };
-        if size > UNASKED_BYTES_MAX {
-            return work.warnings.push(Warning::UsageNotRead);
+        if size_with_usage(&self.trace).is_none_or(|size| size > UNASKED_BYTES_MAX) {
+            return;
         }
         let options = HistoryOptions { reads_usage: true, ..self.history_options() };
         match traces::history(&self.trace, ReadOptions { lenient: self.lenient }, options) {
@@ -159,16 +161,19 @@ impl Run {
 
     pub(super) fn check_usage_options(&self) -> anyhow::Result<()> {
         ensure!(
-            self.usage.len() < 2
-                || self.usage.iter().all(|usage| usage != OWN_TABLE && usage != MODEL),
+            self.edition == Edition::V0_6 || self.usage != [OWN_TABLE],
             problem!(
-                Conflict,
-                "{--usage=trace} and {--usage=model} do not go with another {--usage}"
+                BadValue,
+                "{--usage=trace} is gone: leave it out, because the trace's own usage is always read"
             )
         );
         ensure!(
+            self.usage.len() < 2 || self.usage.iter().all(|usage| usage != MODEL),
+            problem!(Conflict, "{--usage=model} does not go with another {--usage}")
+        );
+        ensure!(
             self.harm_limits() == HarmLimits::default()
-                || self.fewest_machines.is_some() && !self.drain && !self.cpu_contention,
+                || self.fewest_machines.is_some() && !self.drains() && !self.cpu_contention,
             problem!(
                 MissingOption,
                 "{--max-cpu-unserved} and {--max-memory-shortage} need {--fewest-machines}, without {--drain} and {--cpu-contention}"
@@ -224,14 +229,17 @@ impl Run {
                 "{--usage-clock=progress} needs a table of usage: add {--usage=FILE}"
             )
         );
+        let survey = work.survey();
+        let follows_jobs =
+            self.usage_follows_progress() && survey.finite_count == survey.task_count;
         ensure!(
             self.right_size.is_none() || !work.is_generated(),
             problem!(UnfitTrace, "{--right-size}: the jobs of a synthetic trace have no past")
         );
         ensure!(
-            self.usage.is_empty() && self.right_size.is_none()
-                || self.offered_load.is_empty()
-                || !work.is_job_log(),
+            self.offered_load().is_none()
+                || !work.scales_arrivals()
+                || self.right_size.is_none() && (self.usage.is_empty() || follows_jobs),
             problem!(
                 UnfitTrace,
                 "{--offered-load} changes the clock of a job log, which the usage follows"

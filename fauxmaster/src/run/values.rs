@@ -46,6 +46,33 @@ impl FromStr for FactorArg {
     }
 }
 
+/// An offered load as written on the command line: `0.95`, or `none` for that of the trace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct LoadArg(pub Option<FactorArg>);
+
+impl fmt::Display for LoadArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Some(load) => load.fmt(f),
+            None => f.write_str("none"),
+        }
+    }
+}
+
+impl FromStr for LoadArg {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        anyhow::ensure!(
+            !text.contains(','),
+            "it takes one value here; a study (`experiments run`) can vary it"
+        );
+        // Studies and Python write the second word.
+        Ok(Self(if ["none", "false"].contains(&text) { None } else { Some(text.parse()?) }))
+    }
+}
+
 /// Reads a number, which may be in percent, in so many parts of 1. It is rounded up.
 pub(crate) fn in_parts(text: &str, parts: u64) -> anyhow::Result<u64> {
     let (number, parts) =
@@ -409,6 +436,7 @@ written_as_text!(
     TimeArg,
     AwayArg,
     FactorArg,
+    LoadArg,
     ShareArg,
     DecisionTimeArg,
     BandRatioArg,

@@ -1,9 +1,9 @@
 //! What the options of a run mean to the trace: how it is read, and how its workload changes.
 
-use anyhow::Context;
 use replay::Report;
 use replay::priorities::draw_priorities;
 use replay::{Options, Watch, what_if};
+use scheduler::Policy;
 use traces::history::{HistoryOptions, What};
 use traces::input::TableOptions;
 use traces::memory::Cause;
@@ -13,12 +13,11 @@ use traces::stream::{Holding, Sizes};
 use traces::{ReadOptions, TraceError};
 use warnings::Warning;
 
-use super::Run;
 use super::choices::{AveragesEnd, ChildrenName};
-use super::resolve::WARM_UP;
-use super::resolve::names_google;
+use super::defaults::WARM_UP;
 use super::values::{FactorArg, TimeArg};
-use crate::args::AccountingName;
+use super::{Edition, Run};
+
 use crate::kube::real;
 use crate::policy_files;
 use crate::problems::OfOption;
@@ -58,7 +57,7 @@ impl Run {
             || self.has_speeds()
             || !self.band_ratio.is_empty()
             || self.fewest_machines.is_some()
-            || !self.offered_load.is_empty();
+            || self.offered_load().is_some();
         let is_complete = changes || self.autoscaling().is_some() || self.is_recorded();
         self.read_as(
             if is_complete { MachineForm::Complete } else { MachineForm::Bare },
@@ -74,10 +73,15 @@ impl Run {
             .option_that_needs_all_jobs()
             .map_or(holding, |option| Holding::Whole(Some(option)));
         let _display = Display::begin("reading the trace");
+        let read = |form| {
+            let mut work = Work::read_as(&self.trace_name, options, of, form, holding)?;
+            work.edition = self.edition;
+            anyhow::Ok(work)
+        };
         if self.pools() {
-            return Work::read_as(&self.trace_name, options, of, MachineForm::Pooled, holding);
+            return read(MachineForm::Pooled);
         }
-        let work = Work::read_as(&self.trace_name, options, of, form, holding)?;
+        let work = read(form)?;
         let mut work = self.add_usage(self.add_speeds(work)?, sizes)?;
         work.warnings.extend(take_doubts(&mut work.recording.doctor));
         work.warnings.extend(crate::notes::newer_release(&work.recording.cell));
@@ -96,15 +100,12 @@ impl Run {
         options.into_iter().flatten().next()
     }
 
-    /// Reads all jobs into memory if an option or a policy needs them, and checks that a replay fits.
-    fn hold_if_needed(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
-        let needs_all = |Options { policy, .. }: &&Options| {
-            // A real kube-scheduler keeps the ids of tasks.
-            real::is_named(policy.name()) || policy.abilities().reads_workload
-        };
-        work.expect_policies(policies);
-        let of_policy =
-            policies.iter().find(needs_all).map(|options| Cause::Policy(options.policy.name()));
+    /// Reads all jobs into memory if an option or the policy needs them, and checks that a replay fits.
+    fn hold_if_needed(&self, work: &mut Work, policy: &Policy) -> anyhow::Result<()> {
+        // A real kube-scheduler keeps the ids of tasks.
+        let needs_all = real::is_named(policy.name()) || policy.abilities().reads_workload;
+        work.expect_policy(policy);
+        let of_policy = needs_all.then(|| Cause::Policy(policy.name()));
         let splits_jobs = self.schedulers.is_some() && !work.recording.log.terms.is_empty();
         let of_option = self
             .option_that_needs_all_jobs()
@@ -125,7 +126,8 @@ impl Run {
             .map(|it| format!(" {it:?}"))
             .collect();
         format!(
-            "{} {} {:?} {:?} {}{speeds}",
+            "{:?} {} {} {:?} {:?} {}{speeds}",
+            self.edition,
             self.lenient,
             self.pools(),
             self.history_options(),
@@ -158,11 +160,13 @@ impl Run {
     }
 
     pub(crate) fn history_options(&self) -> HistoryOptions {
+        let has_own_usage = || traces::usage::size_with_usage(&self.trace).is_some();
         HistoryOptions {
             until_us: self.until_us(),
             follows_parents: self.children == ChildrenName::Follow,
             reads_usage: self.usage_files().is_empty()
-                && (self.cpu_contention
+                && (self.edition == Edition::Current && has_own_usage()
+                    || self.cpu_contention
                     || self.models_usage()
                     || self.autoscaling().is_some()
                     || self.option_that_needs_usage().is_some()),
@@ -178,19 +182,25 @@ impl Run {
     ///
     /// # Errors
     /// As [`Run::prepare_for`].
-    pub fn prepare(&self, work: &mut Work, mut options: Options) -> anyhow::Result<Options> {
-        if !self.is_recorded() {
-            self.prepare_for(work, std::slice::from_ref(&options))?;
-            if let Some(share) = self.fewest_machines {
-                work.take_fewest_machines(&options, share, |candidate| {
-                    self.replay(candidate, &options, &mut ())
-                })?;
-            }
-            return Ok(options);
+    pub fn prepare(&self, work: &mut Work, options: Options) -> anyhow::Result<Options> {
+        let run = self.settled(work, &options.policy)?;
+        if run.is_recorded() {
+            return run.prepare_record(work, options);
         }
+        let options = run.prepare_for(work, options)?;
+        if let Some(share) = run.fewest_machines {
+            work.take_fewest_machines(&options, share, |candidate| {
+                run.replay(candidate, &options, &mut ())
+            })?;
+        }
+        Ok(options)
+    }
+
+    fn prepare_record(&self, work: &mut Work, mut options: Options) -> anyhow::Result<Options> {
+        options.warm_up_us = self.warm_up_time().micros();
         self.check_usage(work)?;
         self.warn_of_missing_usage(work);
-        work.follow_record(self.drain)?;
+        work.follow_record(self.drains())?;
         work.scenario.checks_invariants = self.check_invariants;
         work.scenario.usage_follows_progress = self.usage_follows_progress();
         self.end_averages(work);
@@ -218,27 +228,35 @@ impl Run {
         Ok(work.replay(options, watch, false, None)?)
     }
 
-    /// Changes the workload that several policies share. The seed of the first draws jobs and machines.
+    /// Does the same as [`Run::prepare`], but leaves the search for the fewest machines to the caller.
     ///
     /// # Errors
     /// If a policy cannot honour an option, the offered load cannot be set, or the warm-up leaves nothing.
-    pub fn prepare_for(&self, work: &mut Work, policies: &[Options]) -> anyhow::Result<()> {
-        let first = policies.first().context("there is no policy")?;
-        if !self.allows_bare_machines(policies) {
+    pub fn prepare_for(&self, work: &mut Work, options: Options) -> anyhow::Result<Options> {
+        let run = self.settled(work, &options.policy)?;
+        let options = run.complete(options, work)?;
+        run.change_for(work, &options)?;
+        Ok(options)
+    }
+
+    fn change_for(&self, work: &mut Work, options: &Options) -> anyhow::Result<()> {
+        if !self.allows_bare_machines(&options.policy) {
             work.recording.complete_machines();
         }
-        self.check_for(work, policies)?;
-        self.hold_if_needed(work, policies)?;
-        self.warn(work, first);
-        self.change(work, first.seed)?;
-        self.open_pools(work, policies)?;
-        self.operate(work, policies)?;
+        self.check_for(work, options)?;
+        self.hold_if_needed(work, &options.policy)?;
+        self.warn(work);
+        self.change(work, options.seed)?;
+        self.open_pools(work, options)?;
+        self.operate(work, options.seed)?;
         self.right_size(work);
         let as_read = std::mem::replace(&mut work.scenario, self.scenario()?);
         work.scenario.speeds = as_read.speeds;
         work.scenario.usage_for_metrics = as_read.usage_for_metrics;
+        work.scenario.has_time_limits =
+            self.edition == Edition::Current && work.survey().limited_count > 0;
         work.harm_limits = self.harm_limits();
-        self.add_renting(work, first)?;
+        self.add_renting(work, options)?;
         if self.schedulers.is_some() {
             work.recording.split_beside_gangs();
         }
@@ -253,14 +271,14 @@ impl Run {
                 what_if::reserve_by_band(&mut history.cell, &ratio_of)
             })?;
         }
-        if let Some(FactorArg(load)) = self.offered_load.first() {
-            work.set_offered_load(load.value(), first).of_option("offered-load")?;
+        if let Some(load) = self.offered_load() {
+            work.set_offered_load(load, options).of_option("offered-load")?;
         }
         if self.fewest_machines.is_none() {
-            work.note_offered_load(policies)?;
+            work.note_offered_load(options)?;
         }
         self.end_averages(work);
-        if self.drain {
+        if self.drains() {
             return Ok(());
         }
         self.until.into_iter().for_each(|until| work.run_until(until.micros()));
@@ -274,14 +292,13 @@ impl Run {
     }
 
     /// Whether nothing but a built-in autoscaler and the metrics reads the types and terms of machines.
-    fn allows_bare_machines(&self, policies: &[Options]) -> bool {
-        let is_built_in =
-            |Options { policy, .. }: &Options| !policy.is_own() && !real::is_named(policy.name());
-        self.autoscaler.is_some() && policies.iter().all(is_built_in)
+    fn allows_bare_machines(&self, policy: &Policy) -> bool {
+        let is_built_in = !policy.is_own() && !real::is_named(policy.name());
+        self.autoscaler.is_some() && is_built_in && !self.spreads_services()
     }
 
     /// Gives the warnings that follow from the options and the trace. `--recorded` does not call this function.
-    fn warn(&self, work: &mut Work, options: &Options) {
+    fn warn(&self, work: &mut Work) {
         self.warn_of_unused_columns(work);
         self.warn_of_missing_usage(work);
         work.warnings.extend(self.contention_warning(work));
@@ -289,12 +306,6 @@ impl Run {
             || work.recording.outside.iter().any(|it| matches!(it.what, What::Leave(_)));
         if self.machines_fail.is_some() && !has_failures() {
             work.warnings.push(Warning::NoFailuresToMultiply);
-        }
-        if real::is_named(options.policy.name())
-            && names_google(&self.trace_name)
-            && self.accounting_name() == AccountingName::Limits
-        {
-            work.warnings.push(Warning::RealSchedulerChargedLimits);
         }
     }
 

@@ -9,6 +9,7 @@ use traces::progress::{Step, Total};
 use warnings::problem;
 
 use super::Work;
+use crate::run::Edition;
 
 /// Most machines that cloning makes. Our limit, so that a slip of the pen does not fill the memory.
 pub(super) const MACHINES_MAX: f64 = 1e6;
@@ -76,19 +77,30 @@ impl Work {
         }
     }
 
-    pub(crate) fn is_job_log(&self) -> bool {
-        self.recording.gangs && self.synthetic.is_none()
+    /// Whether this is a list of jobs whose offered load is set by the times between their arrivals. Otherwise the number of
+    /// machines sets it.
+    pub(crate) fn scales_arrivals(&self) -> bool {
+        let (history, traits) = (&self.recording, self.name.traits());
+        if self.is_generated() || history.gangs || self.edition == Edition::V0_6 {
+            return history.gangs && self.synthetic.is_none();
+        }
+        let survey = self.survey();
+        // The usage of a service stays on the trace's clock.
+        let has_fixed_clock = history.usage.is_some() && survey.finite_count < survey.task_count;
+        let has_made_up_machines = traits.is_generated && self.name.options().cluster.is_empty();
+        traits.is_job_log && survey.finite_count > 0 && !has_fixed_clock && !has_made_up_machines
     }
 
-    fn load_of_job_log(&self, options: &Options) -> Option<OfferedLoad> {
-        if !self.is_job_log() {
-            return None;
-        }
-        let mut demand = LogDemand::new(&self.recording);
+    fn demand_of_job_log(&self, options: &Options) -> LogDemand {
+        let mut demand = LogDemand::new(&self.recording, self.edition == Edition::Current);
         self.each_history(&mut |history| {
             demand.add(history, options.accounting, options.never_ran)
         });
-        demand.offered_load(&self.recording)
+        demand
+    }
+
+    fn load_of_job_log(&self, options: &Options) -> Option<OfferedLoad> {
+        self.scales_arrivals().then(|| self.demand_of_job_log(options).offered_load())?
     }
 
     fn load_of_plain_tasks(&self, options: &Options) -> Option<OfferedLoad> {
@@ -102,23 +114,22 @@ impl Work {
         demand.offered_load()
     }
 
-    /// Measures the offered load for the reports of these policies. That of a synthetic trace is left
+    /// Measures the offered load for the reports of this policy. That of a synthetic trace is left
     /// until after the replay, because it takes minutes for a month.
-    pub(crate) fn note_offered_load(&mut self, policies: &[Options]) -> Result<(), Failure> {
-        for options in policies.iter().filter(|_| self.measures_load) {
-            if self.synthetic.is_none()
-                && !self.rents(options)
-                && !self.loads.contains_key(&follows_usage(options))
-            {
-                self.loads.insert(follows_usage(options), self.offered_load(options)?);
-            }
+    pub(crate) fn note_offered_load(&mut self, options: &Options) -> Result<(), Failure> {
+        if self.measures_load
+            && self.synthetic.is_none()
+            && !self.rents(options)
+            && !self.loads.contains_key(&follows_usage(options))
+        {
+            self.loads.insert(follows_usage(options), self.offered_load(options)?);
         }
         Ok(())
     }
 
     /// Checks that the offered load can be set for replays with this start.
     pub(crate) fn check_offered_load(&self, start: Start) -> anyhow::Result<()> {
-        if self.is_job_log() {
+        if self.scales_arrivals() {
             return Ok(());
         }
         ensure!(
@@ -156,12 +167,17 @@ impl Work {
         options: &Options,
     ) -> anyhow::Result<()> {
         self.wanted_load = Some(wanted);
-        if self.is_job_log() {
-            let load = self.load_of_job_log(options).filter(|load| load.value > 0.0);
-            let load = load.context("the log needs work that arrives at different times")?;
-            return Ok(self.change_history(&mut |log| {
-                offered_load::scale_arrivals(log, load.value / wanted)
-            })?);
+        if self.scales_arrivals() {
+            let demand = self.demand_of_job_log(options);
+            let standing = demand.standing_load();
+            ensure!(
+                standing < wanted,
+                "the services and the initial tasks alone offer a load of {standing:.2}"
+            );
+            let factor = demand
+                .stretch_for(wanted)
+                .context("the log needs work that arrives at different times")?;
+            return Ok(self.change_history(&mut |log| offered_load::scale_arrivals(log, factor))?);
         }
         if let Some(FixedCell { machine_count, seed }) = self.fixed_cell {
             self.resize_cell(machine_count, seed)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cell::TaskId;
 use replay::engine::stretches::KnownStretch;
-use replay::{Options, Paused, Stretch, Stretches};
+use replay::{Paused, Stretch, Stretches};
 use scheduler::state::services::{HISTORY_HOURS, HOUR_S};
 use traces::TraceError;
 use traces::history::History;
@@ -100,11 +100,10 @@ impl Work {
         read_usage(paths, &mut self.recording, self.stream.as_deref(), options, sizes)
     }
 
-    /// Lets each stretch have what these policies may read.
-    pub(crate) fn expect_policies(&mut self, policies: &[Options]) {
-        self.has_hooks = policies.iter().any(|options| options.policy.hooks().is_some());
-        self.reads_past_usage =
-            policies.iter().any(|options| options.policy.abilities().reads_services);
+    /// Lets each stretch have what this policy may read.
+    pub(crate) fn expect_policy(&mut self, policy: &scheduler::Policy) {
+        self.has_hooks = policy.hooks().is_some();
+        self.reads_past_usage = policy.abilities().reads_services;
     }
 
     /// Applies a change that neither adds nor drops tasks, and that treats equal tasks of a job alike.

@@ -7,6 +7,7 @@ mod cache;
 mod combinations;
 mod compaction;
 mod cost;
+mod defaults;
 mod differential;
 mod disciplines;
 mod examples;

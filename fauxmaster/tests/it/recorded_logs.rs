@@ -58,7 +58,7 @@ fn a_replay_is_held_against_the_record_while_the_arrivals_are_its_own() {
 pub(crate) fn set_up(trace: &str, options: &str) -> (Setup, Input) {
     let words = ["--trace", trace].into_iter().chain(options.split_whitespace());
     let matches = Command::Replay.parser().try_get_matches_from(words).unwrap();
-    let setup = Setup::new(Command::Replay, &matches, false).unwrap();
+    let setup = Setup::new(Command::Replay, &matches, false, Default::default()).unwrap();
     let input = setup.read().unwrap();
     (setup, input)
 }

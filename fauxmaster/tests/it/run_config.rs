@@ -49,29 +49,24 @@ fn defaults(command: Command) -> Vec<String> {
     all.filter(|it| !it.starts_with("--trace=")).collect()
 }
 
-/// Returns the defaults that hold for a trace beside some options, as the help has them.
-fn defaults_beside(trace: &str, context: &str) -> Vec<String> {
-    let reclaims = trace.starts_with("google") && !context.contains("kube-record");
-    let own = |option: String| match option.split('=').next().unwrap() {
-        name if context.contains(&format!("{name}=")) => None,
-        "--accounting" if !reclaims && !context.contains("--reclaim") => {
-            Some("--accounting=limits".to_owned())
-        }
-        // It is documented to switch the accounting.
-        "--usage-ratio" if !reclaims => None,
-        "--warm-up" if trace.starts_with("jobs") => Some("--warm-up=0s".to_owned()),
-        _ => Some(option),
+/// Returns the defaults of the help that no option of a context changes.
+fn defaults_beside(context: &str) -> Vec<String> {
+    let holds = |option: &String| match option.split('=').next().unwrap() {
+        name if context.contains(&format!("{name}=")) => false,
+        // The help says that these follow other options.
+        "--accounting" | "--usage-ratio" | "--after-eviction" => false,
+        // These wait for the content of the trace.
+        "--average-until" | "--usage-clock" => false,
+        _ => true,
     };
-    defaults(Command::Replay).into_iter().filter_map(own).collect()
+    defaults(Command::Replay).into_iter().filter(holds).collect()
 }
 
 #[test]
 fn writing_any_default_gives_the_same_run() {
     assert!(defaults(Command::Replay).len() >= 17, "{:?}", defaults(Command::Replay));
     for trace in ["google-2011-4h", "swf:log.swf", "openb:nodes.csv,pods.csv", "jobs:jobs.csv"] {
-        for context in
-            CONTEXTS.iter().filter(|it| trace.starts_with("google") || !it.ends_with("recorded"))
-        {
+        for context in CONTEXTS.iter().filter(|it| !it.ends_with("recorded")) {
             let key = |more: &str| {
                 let line = format!("--trace={trace} {context} {more}");
                 resolve(&words(&line))
@@ -79,7 +74,7 @@ fn writing_any_default_gives_the_same_run() {
                     .key()
                     .unwrap()
             };
-            for option in defaults_beside(trace, context) {
+            for option in defaults_beside(context) {
                 assert_eq!(key(&option), key(""), "{trace} {context} {option}");
             }
         }
@@ -87,7 +82,7 @@ fn writing_any_default_gives_the_same_run() {
     for command in [Command::Pack, Command::Compact] {
         let key = |line: &[String]| {
             let matches = command.parser().get_matches_from(line);
-            Setup::new(command, &matches, false).unwrap().fingerprint().unwrap()
+            Setup::new(command, &matches, false, Default::default()).unwrap().fingerprint().unwrap()
         };
         assert!(defaults(command).len() >= 7);
         assert_eq!(key(&defaults(command)), key(&[]));
@@ -111,7 +106,7 @@ fn writing_all_defaults_gives_the_same_report() {
                 assert!(output.status.success(), "{output:?}");
                 String::from_utf8(output.stdout).unwrap()
             };
-            assert_eq!(report(&defaults_beside(&site.trace, context).join(" ")), report(""));
+            assert_eq!(report(&defaults_beside(context).join(" ")), report(""));
         }
     }
 }
@@ -128,10 +123,8 @@ fn a_run_is_written_as_the_options_that_give_it_again() {
     for trace in ["google-2011-4h", "swf:log.swf", "jobs:jobs.csv"] {
         for context in CONTEXTS.iter().filter(|it| !it.ends_with("recorded")).chain(&more) {
             let run = resolve(&words(&format!("--trace={trace} {context}"))).unwrap();
-            let written = run.arguments().into_iter().map(|(name, value)| {
-                format!("--{name}{}", value.map(|it| format!("={it}")).unwrap_or_default())
-            });
-            assert_eq!(resolve(&written.collect::<Vec<_>>()).unwrap(), run, "{trace} {context}");
+            let written = [vec![format!("--trace={}", run.trace)], run.settings()].concat();
+            assert_eq!(resolve(&written).unwrap(), run, "{trace} {context}");
             let stored: RunConfig = serde_json::from_value(run.to_json().into()).unwrap();
             assert_eq!(stored.resolve().unwrap(), run, "{trace} {context}");
         }

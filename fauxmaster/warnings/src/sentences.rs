@@ -33,15 +33,8 @@ impl Warning {
             Self::HeldTasksMissing => {
                 "tasks that the first replay held back are not among its events, and cannot be offered"
             }
-            Self::LittlePlacedByPolicy { .. } => {
-                "the policy placed only {share:%} % of the running CPU, so the metrics say little about it; with \
-                 {--start=empty} it places all but pinned tasks"
-            }
             Self::EndedInWarmUp => {
                 "the replay ended within the warm-up, so nothing counts: shorten {--warm-up}"
-            }
-            Self::LongTail { .. } => {
-                "averages over time include {hours:.2} h after the end of the trace, in which nothing arrives"
             }
             Self::CheckpointWithoutLedger => {
                 "the checkpoint has no past of jobs and machines, so their metrics are missing"
@@ -79,13 +72,6 @@ impl Warning {
             }
             Self::SearchExhausted { .. } => {
                 "more than {tolerance} of the demand waits even on {machine_count} machines, where the search ends"
-            }
-            Self::NoSpreadingTerm { .. } => {
-                "{policy} has no term for spreading, so {--spread-services=true} does not change its score"
-            }
-            Self::RealSchedulerChargedLimits => {
-                "the real kube-scheduler was charged limits: give the policies that you compare it with \
-                 {--accounting=limits} too"
             }
             Self::OtherKubernetesRelease { fitting_policy: None, .. } => {
                 "{policy} models Kubernetes {modelled}, but the newest kubelet of the cluster is {cluster}, which is not \
@@ -163,22 +149,12 @@ impl Warning {
             Self::NoSpotMarket => {
                 "without {--spot-rate} or {--spot-series} no spot machine is taken away"
             }
-            Self::GpusDrawNoPower => {
-                "the machines have GPUs, but their power follows only the CPU load; to let busy GPUs draw power, add \
-                 {--power-model=gpu}"
-            }
             Self::MachinesWithoutPower => {
                 "machines without idle= and peak= count as drawing no power"
             }
             Self::MachinesWithoutPrice => "machines without a price count as free",
             Self::UntilNotReached => {
                 "a synthetic trace or a recorded schedule cannot run on to {--until}"
-            }
-            Self::NothingToSpread { is_beside_gangs: true, .. } => {
-                "{--spread-services=true} has no effect beside gangs, where each replica is a job of its own"
-            }
-            Self::NothingToSpread { .. } => {
-                "{--spread-services=true} has no effect, because no service has several tasks"
             }
             Self::NothingToRedeploy => {
                 "{--redeploy} has no effect, because the trace has no service: add a column `service`"
@@ -202,13 +178,6 @@ impl Warning {
             Self::TasksWithoutUsage { .. } => {
                 "no usage is known at the arrival of {count:task}, first {first}; until a row says otherwise, such a task \
                  uses its whole request"
-            }
-            Self::UsageLeftBehind { .. } => {
-                "{count:task} ran earlier, later or at another speed than recorded, first {first}, but usage stays on the \
-                 trace's clock; {--usage-clock=progress} lets it follow each batch job"
-            }
-            Self::UsageNotRead => {
-                "the trace's usage is large and was not read: {--usage=trace} adds its metrics"
             }
             Self::UsageUnreadable { .. } => "the metrics of usage are missing: {error}",
             Self::TasksNotRightSized { .. } => {

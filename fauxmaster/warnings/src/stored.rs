@@ -3,6 +3,9 @@
 //! This is the only file that takes a warning's sentence for data. Its phrases are those of the old releases, so a new
 //! wording does not change it.
 
+use serde::Deserialize;
+use serde_json::Value;
+
 use crate::warning::Warning;
 
 /// Phrases of the stored sentences, each with the code of its warning. The first phrase that a sentence has counts.
@@ -14,9 +17,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("too small for the gangs of", "unplaceable_tasks"),
     ("the schedulers abandoned", "jobs_abandoned"),
     ("the first replay held back", "held_tasks_missing"),
-    ("the policy placed only", "little_placed_by_policy"),
     ("ended within the warm-up", "ended_in_warm_up"),
-    ("averages over time include", "long_tail"),
     ("the checkpoint has no past", "checkpoint_without_ledger"),
     ("of its own commands", "commands_refused"),
     (" is an oracle: ", "oracle"),
@@ -25,8 +26,6 @@ const PHRASES: &[(&str, &str)] = &[
     ("the offered load is", "offered_load_missed"),
     ("one task decides the result", "deciding_task"),
     ("where the search ends", "search_exhausted"),
-    (" has no term for spreading", "no_spreading_term"),
-    ("was charged limits", "real_scheduler_charged_limits"),
     ("but the newest kubelet", "other_kubernetes_release"),
     ("have no recorded start", "jobs_without_start"),
     ("were refused, first that of task", "proposals_refused"),
@@ -39,11 +38,15 @@ const PHRASES: &[(&str, &str)] = &[
     ("` is read as text", "column_read_as_text"),
 ];
 
-/// Returns the warnings of a stored run, from its sentences and as many codes as it has.
+/// Returns the warnings of a stored run, from its sentences and as many codes as it has. A warning that no run gives any more
+/// keeps its sentence.
 #[must_use]
-pub fn restore(sentences: &[String], codes: &[Warning]) -> Vec<Warning> {
-    let uncoded = sentences.iter().skip(codes.len()).map(|sentence| recognise(sentence));
-    codes.iter().cloned().chain(uncoded).collect()
+pub fn restore(sentences: &[String], codes: &[Value]) -> Vec<Warning> {
+    let restored = |position: usize| {
+        let coded = codes.get(position).and_then(|code| Warning::deserialize(code).ok());
+        coded.or_else(|| Some(recognise(sentences.get(position)?)))
+    };
+    (0..sentences.len().max(codes.len())).filter_map(restored).collect()
 }
 
 fn code_of(sentence: &str) -> Option<&'static str> {
@@ -81,7 +84,6 @@ fn with_fields(sentence: &str, code: &str) -> Option<Warning> {
             queue: before(" is an oracle")?,
             sees_all_jobs: sentence.ends_with("run times"),
         },
-        "no_spreading_term" => Warning::NoSpreadingTerm { policy: before(" has no term")? },
         "deciding_task" => Warning::DecidingTask {
             task: after("only because of ")?.to_owned(),
             machine_count: after("even on ")?.split(' ').next()?.parse().ok()?,
@@ -106,7 +108,6 @@ mod tests {
         let stored = sentences(&[
             "mine is an oracle: it saw the true run times, with log-normal noise of σ = 0.5",
             "easy is an oracle here: it saw the true run times of jobs without a requested time",
-            "best-fit has no term for spreading, so --spread-services does not change its score",
             "one task decides the result: even on 12 machines, the tolerance is exceeded only because of big/0",
             "P.timer kept the last tasks from ending, and was switched off",
             LEFT_WAITING,
@@ -117,21 +118,30 @@ mod tests {
             [
                 Warning::Oracle { policy: "mine".to_owned(), noise: 0.5 },
                 Warning::QueueOracle { queue: "easy".to_owned(), sees_all_jobs: false },
-                Warning::NoSpreadingTerm { policy: "best-fit".to_owned() },
                 Warning::DecidingTask { task: "big/0".to_owned(), machine_count: 12 },
-                Warning::Stored { text: stored[4].clone(), is_about_custom_policy: true },
-                Warning::Stored { text: stored[5].clone(), is_about_custom_policy: false },
+                Warning::Stored { text: stored[3].clone(), is_about_custom_policy: true },
+                Warning::Stored { text: stored[4].clone(), is_about_custom_policy: false },
             ]
         );
     }
 
     #[test]
     fn a_code_counts_whatever_its_sentence_says() {
-        let codes = [Warning::MachinesWithoutPrice];
-        assert_eq!(restore(&sentences(&["x is an oracle: it saw"]), &codes), codes);
+        let codes = [serde_json::json!({ "code": "machines_without_price" })];
+        assert_eq!(
+            restore(&sentences(&["x is an oracle: it saw"]), &codes),
+            [Warning::MachinesWithoutPrice]
+        );
     }
 
-    /// Each of these codes is in stored results, so its variant must keep its name.
+    #[test]
+    fn a_warning_that_is_gone_keeps_its_sentence() {
+        let (text, codes) =
+            ("the tail is long", [serde_json::json!({ "code": "long_tail", "hours": 2 })]);
+        let kept = Warning::Stored { text: text.to_owned(), is_about_custom_policy: false };
+        assert_eq!(restore(&sentences(&[text]), &codes), [kept]);
+    }
+
     #[test]
     fn every_code_is_that_of_a_variant() {
         for (_, code) in PHRASES {

@@ -45,18 +45,8 @@ pub enum Warning {
     },
     /// The events of a replay lack the tasks that it held back.
     HeldTasksMissing,
-    /// Most tasks ran where the trace had them.
-    LittlePlacedByPolicy {
-        /// The share of the running CPU that the policy placed.
-        share: f64,
-    },
     /// The replay ended before its metrics began.
     EndedInWarmUp,
-    /// Much of the replay lies after the end of its trace.
-    LongTail {
-        /// The time after the end.
-        hours: f64,
-    },
     /// The replay went on from a checkpoint of an earlier version.
     CheckpointWithoutLedger,
     /// The replay made no progress, or broke an invariant.
@@ -117,13 +107,6 @@ pub enum Warning {
         /// Whether the search also had limits on harm.
         limits_harm: bool,
     },
-    /// A policy ignores the wish to spread services.
-    NoSpreadingTerm {
-        /// The policy.
-        policy: String,
-    },
-    /// A real kube-scheduler saw limits, while other policies see reservations by default.
-    RealSchedulerChargedLimits,
     /// A policy models another release of Kubernetes than the cluster has.
     OtherKubernetesRelease {
         /// The policy.
@@ -249,8 +232,6 @@ pub enum Warning {
     NoAutoscaler,
     /// Spot machines are never taken away.
     NoSpotMarket,
-    /// The power of machines with GPUs follows only their CPUs.
-    GpusDrawNoPower,
     /// Only some machines state their power.
     MachinesWithoutPower,
     /// Only some machines state their price.
@@ -259,11 +240,6 @@ pub enum Warning {
     // Options without an effect.
     /// The trace cannot be replayed for as long as was asked.
     UntilNotReached,
-    /// No service has several tasks in one job.
-    NothingToSpread {
-        /// Whether that is because each replica became a job of its own.
-        is_beside_gangs: bool,
-    },
     /// The trace has no service.
     NothingToRedeploy,
     /// The trace has no failures of machines.
@@ -291,15 +267,6 @@ pub enum Warning {
         /// The first task.
         first: String,
     },
-    /// Batch tasks ran at other times than recorded, while their usage stayed on the trace's clock.
-    UsageLeftBehind {
-        /// The number of tasks.
-        count: u64,
-        /// The first task.
-        first: String,
-    },
-    /// The trace's own usage is too large to be read unasked.
-    UsageNotRead,
     /// The trace's own usage cannot be read.
     UsageUnreadable {
         /// Why not.

@@ -218,7 +218,8 @@ mod tests {
         };
 
         check(Warning::EndedInWarmUp, "shorten --warm-up", "shorten warm_up");
-        check(Warning::GpusDrawNoPower, "add --power-model gpu", r#"add power_model="gpu""#);
+        let recorded = Warning::JobsRecordedWithoutSpeed { first: "a".to_owned() };
+        check(recorded, "--start empty moves", r#"start="empty" moves"#);
         let columns =
             Warning::ColumnsWithoutTable { prefix: "spot.".into(), option: "spot-series".into() };
         check(columns, "without --spot-series FILE", "without spot_series FILE");

@@ -53,7 +53,7 @@ class Policy:
     the `queue` of `plan`, also have the columns of `Tasks`.
     """
 
-    base: str = "borg-hybrid"
+    base: str = _native.DEFAULT_POLICY
     """The built-in policy that makes all other decisions."""
     oracle: bool = False
     """Whether the policy may read `Tasks.remaining`. The report then says so."""
@@ -110,7 +110,9 @@ class Bound:
             not by_class and not _takes(score, _PARAMETERS["score"]) and _takes(score, _SCORE_WITH_BASE)
         )
         self._check(policy, name, by_class)
-        self.base = policy.base
+        # A stored study gives a policy that names no base the default of its release.
+        owners = [policy, *(it for it in type(policy).__mro__ if it is not Policy)]
+        self.base = policy.base if any("base" in vars(it) for it in owners) else None
         self.noise = float(policy.noise) if policy.oracle else None
         times = (policy.every, policy.migration_cost, "resize" in self._methods and policy.resize_cost)
         self.timing = tuple(timedelta(seconds=float(it or 0)) for it in times)

@@ -14,6 +14,8 @@ _Names: TypeAlias = npt.NDArray[np.str_]
 _Show: TypeAlias = Callable[[int, int], None] | None
 
 @final
+DEFAULT_POLICY: str
+
 class Machines:
     """The candidate machines, as read-only columns with one value per machine."""
 

@@ -6,6 +6,9 @@ from collections.abc import Iterable
 
 from ._traces import is_frame, saved
 
+_ON_BY_DEFAULT = ("drain", "spread_services", "offered_load")
+"""The options that may be on although nobody names them. `False` leaves any other out."""
+
 
 def written(**options: object) -> list[str]:
     """Write options as arguments: `usage_ratio=(0.27, 0.79)` as `--usage-ratio=cpu=0.27,ram=0.79`."""
@@ -19,6 +22,8 @@ def written(**options: object) -> list[str]:
             value = f"cpu={cpu},ram={ram}"
         if value is True:
             arguments.append(flag)
+        elif value is False and name in _ON_BY_DEFAULT:
+            arguments.append(f"{flag}=false")
         elif name in ("band_ratio", "cluster", "speeds", "usage") and isinstance(value, list):
             arguments += [f"{flag}={item}" for item in value]
         elif value is not None and value is not False:

@@ -47,13 +47,13 @@ class Packing:
 
 def pack(
     cell: Cell | str,
-    policy: PolicyLike = "borg-hybrid",
+    policy: PolicyLike = _native.DEFAULT_POLICY,
     *,
-    accounting: str = "limits",
-    usage_ratio: float | tuple[float, float] = (0.27, 0.79),
-    seed: int = 1,
+    accounting: str | None = None,
+    usage_ratio: float | tuple[float, float] | None = None,
+    seed: int | None = None,
     machines: int | None = None,
-    start: str = "empty",
+    start: str | None = None,
 ) -> Packing:
     """Pack the tasks of a cell onto its machines.
 
@@ -61,7 +61,7 @@ def pack(
     random from `seed`. With `start="recorded"`, running tasks stay where they are, and only waiting tasks
     are placed.
 
-    `accounting` says what must fit on a machine. With `limits`, the limits of all tasks must fit. With
+    `accounting` says what must fit on a machine. By default, the `limits` of all tasks must fit. With
     `right-sized`, only their reservations must fit. With `reclaimed`, which is Borg's rule, both the limits
     of production tasks and the reservations of all tasks must fit.
 

@@ -113,12 +113,12 @@ def _file_of_usage(source: Any) -> str:
 
 def replay(
     trace: Any = "google-2011-4h",
-    policy: PolicyLike = "borg-hybrid",
+    policy: PolicyLike | None = None,
     *,
     until: str | None = None,
     accounting: str | None = None,
     usage_ratio: float | tuple[float, float] | None = None,
-    seed: int = 1,
+    seed: int | None = None,
     lenient: bool = False,
     records: bool = True,
     cluster: Cluster = None,
@@ -133,9 +133,10 @@ def replay(
     table. `help(fauxmaster.jobs)` describes job tables, `cluster` and `columns`. Write times as `"90m"` or
     `"2h"`. `until` is a time on the trace's clock.
 
-    `policy` may also be `NAME+optimizer`, or `recorded` for the decisions that the trace recorded.
-    `accounting` and `usage_ratio` work as in `pack`. However, `accounting` defaults to `reclaimed` for
-    Google's traces and whenever you give a usage ratio.
+    All defaults are those of `fauxmaster replay`, such as the policy `least-loss`. `policy` may also be
+    `NAME+optimizer`, or `recorded` for the decisions that the trace recorded. `accounting` and `usage_ratio`
+    work as in `pack`, except that a usage ratio implies `reclaimed`. Each warning of the replay is raised as
+    a Python warning.
 
     `records=False` saves memory by not keeping the tables `jobs`, `tasks` and `events`. `speeds` is a file,
     a table, a function or a list of these; see `help(fauxmaster.speeds)`. `usage` is a file, a folder, a
@@ -166,7 +167,7 @@ def replay(
         records=records,
         **options,
     )
-    wanted = resolve(policy)
+    wanted = resolve(policy or _native.DEFAULT_POLICY)
     if wanted.function is None:
         arguments = [*arguments, *written(policy=policy)]
     announce_native_read()

@@ -59,7 +59,17 @@ def less_waiting(before: Observation, action: int, after: Observation, info: dic
     return 0.0 - float(info["waited"]["machine_hours"])
 
 
-_BUSY_CELL: dict[str, Any] = {"trace": "generated:gpu,scale=2.6", "until": "2h", "offered_load": 0.623}
+# The version of an environment fixes its task, so this states each setting that has a say in it.
+_BUSY_CELL: dict[str, Any] = {
+    "trace": "generated:gpu,scale=2.6",
+    "until": "2h",
+    "offered_load": 0.623,
+    "queue": "round-robin",
+    "pass_every": "1s",
+    "after_eviction": "continue",
+    "average_until": "end",
+    "spread_services": False,
+}
 """The default of `ReplayEnvV2`. At this load, it has 200 machines, and placement decides what waits."""
 
 _AMOUNT_MAX = 1e9
@@ -163,7 +173,7 @@ class _Env(gymnasium.Env):
 class PackEnv(_Env):
     """Packs a cell from empty machines; an episode ends when every task has had its turn.
 
-    Tasks come in the order of Borg's queue. A task that fits nowhere is not offered to the agent.
+    Tasks come by priority and submission. A task that fits nowhere is not offered to the agent.
 
     Arguments:
         cells: A cell or the name of one, or several with equally many machines: each episode draws one.

@@ -14,7 +14,6 @@ use crate::peers::shuffle::Limit;
 use crate::score::alphaevolve::AlphaEvolve;
 use crate::score::shape_fit::safety::Parts;
 use crate::score::terms::Weights;
-use crate::stage::QueueOrder;
 
 static BUILT_IN: LazyLock<Vec<Policy>> = LazyLock::new(built_in);
 
@@ -120,11 +119,11 @@ pub(super) static ABLATIONS: LazyLock<[Policy; 6]> = LazyLock::new(|| {
     ]
 });
 
-/// Returns the policies of other systems and papers. Their queue is first-in-first-out inside a priority.
+/// Returns the policies of other systems and papers. Their users do not take turns.
 fn peers() -> Vec<Policy> {
     let peer = |name, about, peer, examine| Policy {
         examine,
-        queue: QueueOrder::Fifo,
+        takes_turns_in_cell: false,
         ..Policy::new(Cow::Borrowed(name), about, Base::Peer(peer))
     };
     let nomad =

@@ -64,13 +64,15 @@ pub struct Policy {
     weighs: Weighs,
     /// See [`Policy::told_of_stretches`].
     is_told_of_stretches: bool,
+    /// See [`Policy::order_in_cell`].
+    takes_turns_in_cell: bool,
     /// The base score.
     pub base: Base,
     /// Weights of the base score and of the terms beside it.
     pub weights: Weights,
     /// The rule for which feasible hosts are scored.
     pub examine: Examine,
-    /// The order of the queue.
+    /// The order of the queue in the laboratory, unless `--queue` chooses one. All built-in policies have the same.
     pub queue: QueueOrder,
 }
 
@@ -90,7 +92,7 @@ pub struct UnknownPolicy {
 }
 
 impl Policy {
-    /// Makes a policy of a base score alone. The queue is Borg's, and all machines are scored.
+    /// Makes a policy of a base score alone. All machines are scored.
     fn new(name: Cow<'static, str>, about: &'static str, base: Base) -> Self {
         Self {
             name,
@@ -104,13 +106,14 @@ impl Policy {
             preemption: Preemption::Policy,
             weighs: Weighs::Nothing,
             is_told_of_stretches: false,
+            takes_turns_in_cell: true,
             weights: Weights::BASE_ONLY,
             examine: Examine::All,
-            queue: QueueOrder::RoundRobin,
+            queue: QueueOrder::Fifo,
         }
     }
 
-    /// Makes a policy of a score. The queue is Borg's, and all machines are scored.
+    /// Makes a policy of a score. All machines are scored.
     #[must_use]
     pub fn own(
         name: impl Into<Cow<'static, str>>,
@@ -120,7 +123,7 @@ impl Policy {
         Self::new(name.into(), about, Base::Own(Own::of(score)))
     }
 
-    /// Makes a policy of a judge. The queue is Borg's.
+    /// Makes a policy of a judge.
     #[must_use]
     pub fn judged(
         name: impl Into<Cow<'static, str>>,
@@ -155,7 +158,37 @@ impl Policy {
     /// schedules still decides before it.
     #[must_use]
     pub fn in_order(self, ordering: Ordering) -> Self {
-        Self { ordering: Some(ordering), queue: QueueOrder::Fifo, ..self }
+        Self {
+            ordering: Some(ordering),
+            queue: QueueOrder::Fifo,
+            takes_turns_in_cell: false,
+            ..self
+        }
+    }
+
+    /// Returns the order of the queue in a live cell. Users take turns there, unless the policy models a scheduler that
+    /// does not let them.
+    #[must_use]
+    pub const fn order_in_cell(&self) -> QueueOrder {
+        if self.takes_turns_in_cell { QueueOrder::RoundRobin } else { self.queue }
+    }
+
+    /// Makes a policy that has the queue of another.
+    #[must_use]
+    pub fn with_queue_of(self, other: &Self) -> Self {
+        Self { queue: other.queue, takes_turns_in_cell: other.takes_turns_in_cell, ..self }
+    }
+
+    /// Makes a policy that weighs losses in a full cell if another does.
+    #[must_use]
+    pub fn with_losses_of(self, other: &Self) -> Self {
+        Self { weighs: other.weighs, ..self }
+    }
+
+    /// Makes the same policy under another name.
+    #[must_use]
+    pub fn named(self, name: impl Into<Cow<'static, str>>) -> Self {
+        Self { name: name.into(), ..self }
     }
 
     /// Returns that order, if the policy was given one.
@@ -187,7 +220,7 @@ impl Policy {
     pub fn kubernetes(name: impl Into<Cow<'static, str>>, profile: Profile) -> Self {
         let (about, base) =
             ("kube-scheduler under a profile of its own", Base::Kube(Box::new(profile)));
-        Self { queue: QueueOrder::Fifo, ..Self::new(name.into(), about, base) }
+        Self { takes_turns_in_cell: false, ..Self::new(name.into(), about, base) }
     }
 
     /// Makes a policy whose decisions come from a kube-scheduler outside this crate. It serves one run.

@@ -43,7 +43,13 @@ pub(crate) fn all_tasks(cell: &Cell) -> Vec<TaskId> {
 }
 
 pub(crate) fn options(policy: Policy, seed: u64) -> PassOptions<'static> {
-    PassOptions { queue: policy.queue, policy, seed, speed: Speed::default(), pending_limit: None }
+    PassOptions {
+        queue: policy.order_in_cell(),
+        policy,
+        seed,
+        speed: Speed::default(),
+        pending_limit: None,
+    }
 }
 
 pub(crate) fn policy(name: &str) -> Policy {

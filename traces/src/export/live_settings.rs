@@ -87,7 +87,7 @@ impl ExportSettings {
             ("drain", true.into()),
             ("rules", if state.rules() >= 6 { "master-6" } else { "master" }.into()),
             ("policy", state.settings().policy.clone().into()),
-            ("queue", queue.discipline.as_deref().unwrap_or("policy").into()),
+            ("queue", queue.discipline.clone().into()),
             (
                 "weights",
                 queue.weights.iter().map(|(user, weight)| format!("{user}={weight}")).collect(),

@@ -8,7 +8,8 @@ use traces_tables::input::InputFile;
 
 use crate::source::Source;
 
-const VERSION: u32 = 1;
+/// Version 1 has the same keys, and leaves out the options that had the defaults of release 0.6.
+const VERSION: u32 = 2;
 
 /// The content of `settings.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,14 +35,26 @@ impl ExportSettings {
         Self { version: VERSION, options, caveats: Vec::new(), slurm: None }
     }
 
+    /// Whether options that the file leaves out have the defaults of release 0.6.
+    #[must_use]
+    pub const fn is_of_0_6(&self) -> bool {
+        self.version == 1
+    }
+
+    /// Makes settings that say so.
+    #[must_use]
+    pub fn of_0_6(self) -> Self {
+        Self { version: 1, ..self }
+    }
+
     pub(crate) fn parse(file: &InputFile, source: &Source) -> Result<Self, TraceError> {
         let wrong = |problem: String| source.error(format!("{}: {problem}", Self::FILE));
         let text = file.whole_text()?;
         let version =
             serde_json::from_str::<Value>(&text).ok().and_then(|it| it["version"].as_u64());
-        if let Some(version) = version.filter(|&it| it != u64::from(VERSION)) {
+        if let Some(version) = version.filter(|it| !(1..=u64::from(VERSION)).contains(it)) {
             return Err(wrong(format!(
-                "it has version {version}, and this program reads {VERSION}"
+                "it has version {version}, and this program reads up to {VERSION}"
             )));
         }
         serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))

@@ -32,7 +32,7 @@ pub fn with_snapshot<T>(state: &State, ask: impl FnOnce(&Snapshot<'_>) -> T) -> 
 fn pass_options(policy: &Policy, seed: u64) -> PassOptions<'static> {
     PassOptions {
         policy: policy.clone(),
-        queue: policy.queue,
+        queue: policy.order_in_cell(),
         seed,
         speed: Speed::default(),
         pending_limit: None,

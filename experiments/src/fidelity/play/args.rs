@@ -37,7 +37,7 @@ pub struct FidelityArgs {
     pub(super) speed_up: Option<f64>,
     /// Placement policies to compare
     ///
-    /// The default is the policy of the --cell or of an exported trace, and otherwise borg-hybrid.
+    /// The default is the policy of the --cell or of an exported trace, and otherwise least-loss.
     #[arg(long, alias = "policy", value_name = "NAMES", value_delimiter = ',')]
     pub(super) policies: Vec<String>,
     /// Queue disciplines to compare
@@ -132,13 +132,13 @@ impl FidelityArgs {
             weights: self.weights.clone(),
             half_life: self.half_life,
             thresholds: self.thresholds.clone(),
-            ..RunConfig::unstated()
+            ..RunConfig::default()
         };
-        let mut config = config.with_trace_settings(&[])?;
-        let queues: Vec<String> = config.queue().split(',').map(str::to_owned).collect();
+        let mut config = config.with_trace_settings()?;
+        let queues: Vec<String> =
+            config.queue.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect();
         config.queue = queues.first().cloned();
-        let policy = config.policy_name().to_owned();
-        config.resolve_among(&[policy], &queues)
+        config.resolve_among(&queues)
     }
 
     /// Returns the replay that predicts, without a policy and a queue.
@@ -153,8 +153,8 @@ impl FidelityArgs {
             grace_period: Some(self.grace_period),
             start_delay: self.start_delay,
             warm_up: Some(TimeArg(Duration::ZERO)),
-            drain: true,
-            ..RunConfig::unstated()
+            drain: Some(true),
+            ..RunConfig::default()
         };
         config.resolve()
     }

@@ -28,9 +28,6 @@ use crate::number::counted;
 /// Most borglets of `borgcfg dev up`.
 const LOCAL_MACHINE_COUNT_MAX: usize = 64;
 
-/// Disciplines that preempt within a priority.
-const PREEMPTIVE: [&str; 3] = ["srtf", "tiresias", "tiresias-nsdi"];
-
 pub(super) enum Site {
     Local { port: u16 },
     Given { borgcfg: Borgcfg, state: Box<State> },
@@ -232,7 +229,13 @@ fn check_harmless(state: &State, workload: &Workload, variant: &Variant) -> anyh
 fn safe_priority(workload: &Workload, variant: &Variant) -> u16 {
     let highest = workload.jobs.iter().map(|it| it.spec.priority).max().unwrap_or(0);
     highest
-        + u16::from(variant.queue.discipline.as_deref().is_some_and(|it| PREEMPTIVE.contains(&it)))
+        + u16::from(
+            variant
+                .queue
+                .discipline
+                .as_deref()
+                .is_some_and(|it| fauxmaster::run::SUSPENDING.contains(&it)),
+        )
 }
 
 /// Starts a cell whose machines claim these sizes and attributes. Sleeping tasks use none of it.

@@ -5,6 +5,7 @@ use std::num::NonZeroU16;
 use std::path::Path;
 
 use fauxmaster::metrics::distinct;
+use fauxmaster::run::Edition;
 use fauxmaster::run::values::ShareArg;
 use jobfile::Lines;
 use serde::de::{DeserializeOwned, Error};
@@ -88,6 +89,8 @@ pub(super) struct Suite {
     pub text: String,
     #[serde(skip)]
     origin: Option<(String, Lines)>,
+    #[serde(skip)]
+    edition: Edition,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -301,7 +304,12 @@ impl Suite {
         }
         match suite.check_method().err().or_else(|| suite.mistake()) {
             Some(mistake) => Err(error_in(Some(&file), &lines, mistake)),
-            None => Ok(Self { text, origin: Some((file, lines)), ..suite }),
+            None => Ok(Self {
+                text,
+                origin: Some((file, lines)),
+                edition: stored::edition_of_suite(path),
+                ..suite
+            }),
         }
     }
 
@@ -462,7 +470,12 @@ impl Suite {
             all["max-cpu-unserved"] = method.max_cpu_unserved.into();
             all["max-memory-shortage"] = method.max_memory_shortage.into();
         }
-        (all["queue"], all["accounting"]) = ("fifo".into(), "limits".into());
+        if self.edition == Edition::V0_6 {
+            all["queue"] = "fifo".into();
+        } else if case.run == Run::Replay && options.get("for").is_some_and(|it| !it.is_null()) {
+            all["drain"] = false.into();
+        }
+        all["accounting"] = "limits".into();
         filled(&options, "seed", &seed.to_string())
             .into_iter()
             .for_each(|(name, value)| all[name] = value);
@@ -475,7 +488,8 @@ impl Suite {
             "figures": [],
             "tables": [],
         });
-        Ok(Source::parse(None, study.to_string())?
-            .within(self.origin.clone(), format!("cases.{}", case.name)))
+        let mut source = Source::parse(None, study.to_string())?;
+        source.edition = self.edition;
+        Ok(source.within(self.origin.clone(), format!("cases.{}", case.name)))
     }
 }

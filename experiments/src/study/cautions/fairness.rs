@@ -42,21 +42,24 @@ impl Check<'_> {
         for confounder in &study.confounders {
             let difference =
                 confounder.description(|configurations| study.design.describe(configurations));
-            cautions.push(if confounder.option == "preemption" && !has_preempted {
-                Caution::note(format!(
-                    "no task was preempted, but the runs also differ in {difference}"
-                ))
-            } else if confounder.is_accepted
-                || !self.separates_from_baseline(confounder)
-                || !Known::of(study.study.run).has(&confounder.option)
-            {
-                Caution::note(format!("the runs also differ in {difference}"))
-            } else {
-                Caution::warning(format!(
-                    "the runs also differ in {difference}; to leave that out, {}",
-                    confounder.cure()
-                ))
-            });
+            // A rule of preemption is a part of its scheduler, and matters only where it was used.
+            if confounder.option == "preemption" && !has_preempted {
+                continue;
+            }
+            cautions.push(
+                if confounder.is_accepted
+                    || confounder.option == "preemption"
+                    || !self.separates_from_baseline(confounder)
+                    || !Known::of(study.study.run).has(&confounder.option)
+                {
+                    Caution::note(format!("the runs also differ in {difference}"))
+                } else {
+                    Caution::warning(format!(
+                        "the runs also differ in {difference}; to leave that out, {}",
+                        confounder.cure()
+                    ))
+                },
+            );
         }
         cautions
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use fauxmaster::measure::values::Extent;
 use warnings::{Spelling, Warning};
 
 use super::{Caution, Check};
@@ -45,9 +44,7 @@ impl Check<'_> {
         let caution = |Matter { warnings, configurations, .. }: &Matter| {
             let scope =
                 if warnings[0].is_oracle() { String::new() } else { self.scope(configurations) };
-            let cure = self
-                .cure(&warnings[0], configurations)
-                .map_or(String::new(), |cure| format!("; {cure}"));
+            let cure = Self::cure(&warnings[0]).map_or(String::new(), |cure| format!("; {cure}"));
             let is_slight = |warning: &Warning| matches!(warning, Warning::OfferedLoadMissed { load, wanted } if (load / wanted - 1.0).abs() < LOAD_ERROR_MAX);
             let new = if warnings.iter().all(is_slight) { Caution::note } else { Caution::warning };
             new(format!("{scope}{}{cure}", Warning::merged(warnings, Spelling::Study)))
@@ -66,9 +63,8 @@ impl Check<'_> {
         clippy::wildcard_enum_match_arm,
         reason = "most sentences name their cure, or only state a fact"
     )]
-    fn cure(&self, warning: &Warning, configurations: &BTreeSet<usize>) -> Option<String> {
+    fn cure(warning: &Warning) -> Option<String> {
         let cure = match warning {
-            Warning::LongTail { .. } => return Some(self.cure_of_tail(configurations)),
             Warning::Overload { .. } => {
                 "to compare placement, lower `offered-load` or add machines"
             }
@@ -89,28 +85,12 @@ impl Check<'_> {
             Warning::DemandAssumed { .. } | Warning::TasksWithoutUsage { .. } => {
                 "give the measured usage in `usage`"
             }
-            Warning::UsageLeftBehind { .. } => {
-                "without it, a policy that delays jobs seems to save energy and overload"
-            }
+
             Warning::Oracle { .. } | Warning::QueueOracle { .. } => {
                 "take the results as a bound, which no real scheduler reaches"
             }
             _ => return None,
         };
         Some(cure.to_owned())
-    }
-
-    fn cure_of_tail(&self, configurations: &BTreeSet<usize>) -> String {
-        let extents: Vec<Extent> =
-            configurations.iter().filter_map(|&own| self.extent(own)).collect();
-        if extents.iter().any(|extent| extent.arrivals_s == 0.0) {
-            return "nothing arrives after the warm-up, so compare waits or `makespan_s` instead of averages".to_owned();
-        }
-        let end_s = extents.iter().map(|extent| extent.arrivals_end_s).reduce(f64::max);
-        let until = end_s.map_or(String::new(), |end_s| {
-            let (unit_s, unit) = if end_s >= 36_000.0 { (3600.0, "h") } else { (1.0, "s") };
-            format!(", or stop the replay there with `until: {}{unit}`", (end_s / unit_s).ceil())
-        });
-        format!("end the averages with the arrivals by `average-until: arrivals`{until}")
     }
 }

@@ -2,14 +2,13 @@
 
 use fauxmaster::measure::values::Extent;
 use fauxmaster::metrics::amount;
-use replay::metrics::{METRICS, Unit};
+use replay::metrics::Unit;
 use warnings::Warning;
 
 use super::{Caution, Check};
 
 /// A job that waits no longer has only waited for the next pass.
 const QUEUED_S_MIN: f64 = 2.0;
-use crate::study::store::key_of;
 
 /// The start of a replay matters if the mean job runs for more than this share of the arrivals. Our choice.
 const START_SHARE_MAX: f64 = 0.01;
@@ -80,23 +79,9 @@ impl Check<'_> {
         let arrivals = amount(extent.arrivals_s, Unit::Seconds);
         let scope = self.scope(&cold);
 
-        let is_average = |name: &String| {
-            METRICS.iter().any(|metric| metric.key == key_of(name) && metric.is_average_over_time())
-        };
-        let is_burst = run_time_s(first).is_some_and(|run_s| run_s > extent.arrivals_s);
-        Some(Caution::warning(
-            if is_burst && extent.ends_averages && self.shown.iter().any(is_average) {
-                format!(
-                    "{scope}there is no warm-up, and the averages over time cover only the {arrivals} in which jobs arrive, which \
-                 is less than the mean job runs; use a longer trace, or add `average-until: end`"
-                )
-            } else {
-                format!(
-                    "{scope}there is no warm-up, so the metrics include the start of the replay, and jobs arrive for only \
-                 {arrivals}; set `warm-up` to a few times the run time of a job"
-                )
-            },
-        ))
+        Some(Caution::note(format!(
+            "{scope}there is no warm-up, so the metrics include the start of the replay, and jobs arrive for {arrivals}"
+        )))
     }
 
     /// Finds a warm-up that leaves little of the trace.

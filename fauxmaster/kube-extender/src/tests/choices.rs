@@ -91,7 +91,7 @@ fn the_extender_chooses_as_a_session_that_knows_all_pods_in_advance() {
             let cell = bench.decider.model.cell.cell();
             let options = PassOptions {
                 policy: policy.clone(),
-                queue: policy.queue,
+                queue: policy.order_in_cell(),
                 seed: 1,
                 speed: Speed::default(),
                 pending_limit: None,

@@ -222,7 +222,6 @@ struct StoredJobs {
 impl From<StoredRecord> for Record {
     fn from(mut stored: StoredRecord) -> Self {
         Self {
-            shifted_tasks: None,
             collectors: stored.collectors.take().unwrap_or_else(|| collectors(&stored)),
             began_us: stored.began_us,
             events: stored.events,

@@ -9,7 +9,6 @@ use traces_model::history::TaskNumber;
 
 use super::{Invariant, Observed, Verdict};
 use crate::metrics::event::{Event, TaskEvent};
-use crate::options::AfterEviction;
 use crate::records::EndCause;
 
 #[derive(Default)]
@@ -134,7 +133,5 @@ fn loses_work(cell: &Observed<'_>, job: JobId, cause: EndCause) -> bool {
     if cause == EndCause::Migrated {
         return cell.input.scenario.move_restarts(cell.input.history, job);
     }
-    cause.is_eviction()
-        && cell.input.options.after_eviction == AfterEviction::Restart
-        && !cell.input.scenario.is_recorded
+    cell.input.options.after_eviction.restarts(cause) && !cell.input.scenario.is_recorded
 }

@@ -137,8 +137,7 @@ pub(crate) struct Record {
     pub usage_read_us: u64,
     #[serde(default)]
     pub counted_windows: BTreeMap<usize, Counted>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shifted_tasks: Option<usage::ShiftedTasks>,
+
     pub jobs: Jobs,
     pub collectors: Collectors,
     /// The collectors as they were at [`Scenario::averages_end_us`](crate::Scenario), once that time has come.

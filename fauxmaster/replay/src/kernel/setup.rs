@@ -94,7 +94,7 @@ impl<'a> Setup<'a> {
 
     /// Whether a task is ended when it has run for its requested time.
     pub(crate) fn has_time_limits(&self) -> bool {
-        self.scenario.has_master_rules || self.has_discipline()
+        self.scenario.has_time_limits || self.scenario.has_master_rules || self.has_discipline()
     }
 
     /// Whether each task stands for one processor of a job, as in an SWF log. Such a task is not a pod.

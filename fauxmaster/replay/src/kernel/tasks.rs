@@ -142,9 +142,6 @@ pub(crate) struct TaskLog {
     /// In a replay without speeds: the work after the warm-up that ended attempts have kept in the current segment.
     #[serde(default)]
     pub measured_work_us: u64,
-    /// Whether the task is counted among those that ran at other times than their usage.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_shifted: bool,
     #[serde(default)]
     pub attempt: Attempt,
 }

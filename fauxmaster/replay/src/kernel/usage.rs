@@ -1,6 +1,5 @@
 //! What a task uses at a time of the replay: on the trace's clock, or on a clock that follows the task's progress.
 
-use serde::{Deserialize, Serialize};
 use traces_model::history::TaskNumber;
 
 use super::Kernel;
@@ -9,17 +8,6 @@ use crate::tally::CpuAndMemory;
 use crate::usage::{self, WINDOW_US};
 use crate::usage_clock::ProgressClock;
 use crate::what_if::original;
-
-/// A task runs as recorded if its times differ by at most this share of its work, and by at most a window. Our choice.
-const SHIFT_PERCENT_MAX: u64 = 1;
-
-/// The batch tasks that have read their usage on the trace's clock although they ran at other times than recorded.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ShiftedTasks {
-    pub count: u64,
-    /// The name of the first one.
-    pub first: String,
-}
 
 impl Kernel<'_, '_> {
     /// Returns the measured or modelled usage, in the window that has a time, of a task that was submitted with these limits.
@@ -101,55 +89,5 @@ impl Kernel<'_, '_> {
         {
             counter.work_in_window_us = self.now_us % WINDOW_US;
         }
-    }
-
-    /// Has to be called before a running task stops.
-    #[inline]
-    pub(super) fn note_if_shifted(&mut self, number: TaskNumber) {
-        if self.is_newly_shifted(number) {
-            let earlier = self.record.shifted_tasks.take();
-            self.record.shifted_tasks = Some(self.add_shifted(earlier, number));
-            self.tasks[number].log.is_shifted = true;
-        }
-    }
-
-    /// Returns the shifted tasks, including those that still run.
-    pub(super) fn shifted_tasks(&self) -> Option<ShiftedTasks> {
-        let running = self.tasks.numbers().filter(|&number| self.is_newly_shifted(number));
-        running.fold(self.record.shifted_tasks.clone(), |earlier, number| {
-            Some(self.add_shifted(earlier, number))
-        })
-    }
-
-    fn add_shifted(&self, earlier: Option<ShiftedTasks>, number: TaskNumber) -> ShiftedTasks {
-        let mut shifted =
-            earlier.unwrap_or_else(|| ShiftedTasks { count: 0, first: self.tasks.name(number) });
-        shifted.count += self.tasks[number].load.count;
-        shifted
-    }
-
-    /// Whether the present attempt is a task's first that does its work at other times than recorded, while its usage
-    /// changes in those times.
-    fn is_newly_shifted(&self, number: TaskNumber) -> bool {
-        let (history, task) = (self.setup.history, &self.tasks[number]);
-        let Some(usage) = &history.usage else { return false };
-        let Phase::Running { since_us, .. } = task.phase() else { return false };
-        if self.setup.scenario.usage_follows_progress || task.log.is_shifted {
-            return false;
-        }
-        let Some((segment_us, clock)) = self.segment_us(number).zip(self.progress_clock(number))
-        else {
-            return false;
-        };
-
-        let life = self.setup.life(number);
-        let recorded_us =
-            segment_us + task.log.attempt.work_before_us..clock.reading_at(self.now_us);
-        let shift_us =
-            recorded_us.start.abs_diff(since_us).max(recorded_us.end.abs_diff(self.now_us));
-        let work_us = task.progress.work_us(life, &history.acts).unwrap_or(0);
-        let both_us = recorded_us.start.min(since_us)..recorded_us.end.max(self.now_us);
-        shift_us > (work_us / 100 * SHIFT_PERCENT_MAX).min(WINDOW_US)
-            && usage.curve(original(life.key)).changes_within(&both_us)
     }
 }

@@ -460,7 +460,7 @@ impl<'a> Replay<'a> {
     fn pass_options(&self) -> PassOptions<'static> {
         PassOptions {
             policy: self.options.policy.clone(),
-            queue: self.options.policy.queue,
+            queue: self.options.policy.order_in_cell(),
             seed: scheduler::mix(self.options.seed ^ self.pass_count),
             speed: Speed::default(),
             pending_limit: None,

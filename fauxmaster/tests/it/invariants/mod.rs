@@ -111,7 +111,7 @@ impl Case {
             Entry::Vacant(new) => new.insert(run.read()?).clone(),
         };
         self.add_job_rules(&mut work);
-        run.check_for(&work, std::slice::from_ref(&options))?;
+        run.check_for(&work, &options)?;
         Ok(Resolved { run, options, work })
     }
 

@@ -63,8 +63,8 @@ impl Note {
                 &["its run times are the work; {--columns=steps=COLUMN} takes the steps"]
             }
             Self::OverrunLimits { .. } => &[
-                "{job_count} of {finished_count} finished jobs ran longer than their `{column}`, at which a queue \
-                 discipline ends them; if its unit is wrong, add {--columns=requested=<pasteable>:<likely_unit>}",
+                "{job_count} of {finished_count} finished jobs ran longer than their `{column}`, at which a replay \
+                 ends them; if its unit is wrong, add {--columns=requested=<pasteable>:<likely_unit>}",
             ],
             Self::LeadIn { .. } => &[
                 "no job ends in the first {hours} h, and only {arrival_count} arrive: the table may lack the jobs that \

@@ -80,7 +80,7 @@ fn plans_keep_the_rules_and_are_never_worse_alone_live_or_in_a_session() {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let (cell, policy) = (any_cell(random), Policy::by_name("borg-hybrid").unwrap());
         let options = PassOptions {
-            queue: policy.queue,
+            queue: policy.order_in_cell(),
             policy,
             seed,
             speed: Speed::default(),
@@ -178,7 +178,7 @@ fn plans_for_least_loss_keep_the_rules_and_never_lose_more() {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let (cell, policy) = (any_cell(random), Policy::by_name("least-loss").unwrap());
         let options = PassOptions {
-            queue: policy.queue,
+            queue: policy.order_in_cell(),
             policy,
             seed,
             speed: Speed::default(),

@@ -112,16 +112,6 @@ impl<'a> Curve<'a> {
         }
     }
 
-    /// Whether the usage changes or begins within a span of time, after the span's start.
-    pub fn changes_within(self, span_us: &Range<u64>) -> bool {
-        let steps = self.around(span_us);
-        let (past, later) =
-            steps.split_at(steps.partition_point(|step| step.time_us <= span_us.start));
-        let amounts = |step: &UsageStep| [step.milli_cpu, step.bytes];
-        let mut within = later.iter().take_while(|step| step.time_us < span_us.end);
-        within.any(|step| Some(amounts(step)) != past.last().map(amounts))
-    }
-
     /// Returns all steps.
     pub fn steps(self) -> Cow<'a, [UsageStep]> {
         self.around(&(0..u64::MAX))

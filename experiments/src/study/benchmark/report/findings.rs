@@ -148,11 +148,6 @@ pub(super) fn details(
     let sentences = [
         priorities::report::behind_random(benchmark, answers),
         listing(
-            "These policies have no built-in rule to spread services, so spreading costs them nothing",
-            entrants_with(outcomes, |warning| matches!(warning, Warning::NoSpreadingTerm { .. }))
-                .into_iter(),
-        ),
-        listing(
             "These cases have no usage data, so they cannot measure shortages",
             without_usage.map(|outcome| outcome.case.name.clone()),
         ),

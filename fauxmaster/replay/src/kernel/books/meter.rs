@@ -12,6 +12,7 @@ use crate::accounts::Accounts;
 use crate::kernel::Kernel;
 use crate::kernel::machines::MachineState;
 use crate::metrics::event::{Billable, Rates};
+use crate::scenario::PowerLoad;
 use crate::what_if::original;
 
 #[derive(Debug, Default)]
@@ -145,10 +146,12 @@ impl Reading {
         }
 
         let capacity = &history.cell.machine(machine).capacity;
-        let load = if kernel.setup.scenario.has_gpu_power && capacity.gpu_count > 0 {
-            milli_gpus as f64 / 1e3 / f64::from(capacity.gpu_count)
-        } else {
-            micro_cores as f64 / 1e3 / capacity.cpu.0.max(1) as f64
+        let cpu_load = micro_cores as f64 / 1e3 / capacity.cpu.0.max(1) as f64;
+        let gpu_load = milli_gpus as f64 / 1e3 / f64::from(capacity.gpu_count.max(1));
+        let load = match kernel.setup.scenario.power_load {
+            PowerLoad::Gpus if capacity.gpu_count > 0 => gpu_load,
+            PowerLoad::Cpu | PowerLoad::Gpus => cpu_load,
+            PowerLoad::Busier => cpu_load.max(gpu_load),
         };
         let load = load.min(1.0);
         let share_of_peak = if kernel.setup.scenario.has_sqrt_power { load.sqrt() } else { load };

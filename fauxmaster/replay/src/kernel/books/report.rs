@@ -130,6 +130,7 @@ fn make_report(kernel: &Kernel<'_, '_>, tasks: TaskCounts) -> Report {
         after_eviction: match options.after_eviction {
             AfterEviction::Continue => "continue",
             AfterEviction::Restart => "restart",
+            AfterEviction::Suspend => "suspend",
         },
         allocation: Allocation {
             cpu: share("cpu_allocation"),

@@ -70,10 +70,6 @@ fn about_tasks(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<Warning> {
     let setup = &kernel.setup;
     let mut warnings = Vec::new();
 
-    if report.placed_by_policy < 0.5 && report.allocation.cpu > 0.0 && !setup.scenario.is_recorded {
-        warnings.push(Warning::LittlePlacedByPolicy { share: report.placed_by_policy });
-    }
-
     if report.tasks.waiting > 0 {
         let can_drain = !setup.scenario.drains && !setup.scenario.is_recorded;
         warnings.push(Warning::TasksLeftWaiting { count: report.tasks.waiting, can_drain });
@@ -101,10 +97,6 @@ fn about_tasks(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<Warning> {
             has_more: *task_count > names.len() as u64,
             are_gangs: setup.history.gangs,
         });
-    }
-
-    if let Some(shifted) = kernel.shifted_tasks() {
-        warnings.push(Warning::UsageLeftBehind { count: shifted.count, first: shifted.first });
     }
 
     let abandoned_count: u64 =

@@ -9,7 +9,6 @@ use crate::kernel::agenda::EventKind;
 use crate::kernel::tasks::Phase;
 use crate::kernel::view::Notice;
 use crate::metrics::event::TaskEvent;
-use crate::options::AfterEviction;
 use crate::records::{EndCause, FinalState};
 use crate::watchdog::Stop;
 
@@ -91,7 +90,7 @@ impl Kernel<'_, '_> {
                 .unwrap_or(0);
         }
 
-        let resumes = self.setup.options.after_eviction == AfterEviction::Continue
+        let resumes = !self.setup.options.after_eviction.restarts(cause)
             || scenario.checkpoint_every_us.is_some();
         let loses_rented_machine = cause.is_loss_of_machine()
             && self.tasks[number].machine().is_some_and(|machine| self.machines.is_rented(machine));
@@ -126,7 +125,7 @@ impl Kernel<'_, '_> {
             unreachable!("only a running task has an attempt");
         };
         self.end_stay(number, false);
-        self.note_if_shifted(number);
+
         self.hide(number);
         self.remove_demand(number);
         self.tasks[number].progress = self.progress_until_now(number);

@@ -6,7 +6,6 @@ use traces_model::history::TaskNumber;
 use crate::kernel::Kernel;
 use crate::kernel::work::{JobSize, Speed, WorkCounter};
 use crate::metrics::event::TaskEvent;
-use crate::options::AfterEviction;
 use crate::progress::Progress;
 use crate::records::EndCause;
 
@@ -70,9 +69,7 @@ impl Kernel<'_, '_> {
         let restarts = if cause == EndCause::Migrated {
             scenario.move_restarts(self.setup.history, self.tasks.id(number).job)
         } else {
-            cause.is_eviction()
-                && self.setup.options.after_eviction == AfterEviction::Restart
-                && !scenario.is_recorded
+            self.setup.options.after_eviction.restarts(cause) && !scenario.is_recorded
         };
         let progress = &mut self.tasks[number].progress;
         match self.work.get_mut(number as usize) {
