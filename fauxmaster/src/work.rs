@@ -28,6 +28,7 @@ use traces::{ReadOptions, Reading, Trace, TraceError};
 use warnings::{Code, Warning, problem};
 
 pub(crate) use self::fewest::is_enough;
+pub use self::load::Size;
 use crate::problems::coded;
 use crate::run::Edition;
 
@@ -54,8 +55,10 @@ pub struct Work {
     /// The offered load, by whether reservations follow usage.
     loads: BTreeMap<bool, OfferedLoad>,
     wanted_load: Option<f64>,
-    /// The machines that an offered load gives this work, if they were chosen before its jobs were drawn.
-    fixed_cell: Option<load::FixedCell>,
+    /// What an offered load does to this work, if that was chosen beforehand.
+    pub(crate) fixed_size: Option<Size>,
+    /// The factor by which an offered load has stretched the times between arrivals.
+    stretch: Option<f64>,
     /// The end of the trace itself, if replays have another.
     own_end_us: Option<u64>,
     /// What every report has to say about the workload.
@@ -119,7 +122,8 @@ impl Work {
             scenario: Scenario::default(),
             loads: BTreeMap::new(),
             wanted_load: None,
-            fixed_cell: None,
+            fixed_size: None,
+            stretch: None,
             own_end_us: None,
             warnings: Vec::new(),
             has_band_ratios: false,

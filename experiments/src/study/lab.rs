@@ -25,6 +25,7 @@ use super::inputs::{FRAMES, copies_in, frames_in};
 use super::plan::Plan;
 use super::reads::Reads;
 use super::report::Manifest;
+use super::sizing;
 use crate::manifest::OwnPolicies;
 use crate::output::sha256;
 use crate::report::note_other_commit;
@@ -49,6 +50,9 @@ pub(crate) struct Request {
     /// The arguments that state all other settings. The plans of release 0.6 lack them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<String>,
+    /// The arguments of the replay whose machines or arrivals this one takes, if its own offered load might give others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sized_like: Vec<String>,
     /// SHA-256 of the resolved options, the trace, the program, and the user's code with its parameters.
     pub hash: String,
 }
@@ -67,6 +71,15 @@ impl Request {
         let mut id = sha256(format!("{} {seed}", self.hash).as_bytes());
         id.truncate(32);
         id
+    }
+
+    /// Returns the arguments with those that state the defaults.
+    pub(super) fn all_arguments(&self) -> Vec<String> {
+        [&self.arguments[..], &self.settings].concat()
+    }
+
+    const fn kind(&self) -> Kind {
+        Kind { run: self.run, resample: self.resample, edition: self.edition }
     }
 
     /// Returns the policy that the arguments name, unless they leave it at the default.
@@ -396,26 +409,51 @@ impl<'h> Lab<'h> {
             parameters,
             edition,
             settings: unstated,
+            sized_like: Vec::new(),
             hash,
         })
     }
 
     /// Makes the request of another process, or of another build, again in this one.
     pub(super) fn again(&self, stored: &Request) -> anyhow::Result<Request> {
-        let &Request { run, resample, edition, .. } = stored;
-        let arguments = [&stored.arguments[..], &stored.settings].concat();
         let request = self.reading(|| {
-            self.request(Kind { run, resample, edition }, arguments, stored.parameters.clone())
+            self.request(stored.kind(), stored.all_arguments(), stored.parameters.clone())
         });
         let request = request.map_err(|(Refusal::Options(error) | Refusal::Trace(error))| error)?;
         let (trace, listed, found) =
             (request.trace.clone(), stored.trace_sha256.clone(), request.trace_sha256.clone());
         ensure!(listed == found, TraceChanged { trace, listed, found });
-        Ok(Request {
+        let request = Request {
             arguments: stored.arguments.clone(),
             settings: stored.settings.clone(),
             ..request
+        };
+        Ok(match stored.sized_like.is_empty() {
+            true => request,
+            false => self.sized_like(request, stored.sized_like.clone()),
         })
+    }
+
+    /// Lets one of this process's requests take the size of the replay with these arguments.
+    pub(super) fn sized_like(&self, request: Request, arguments: Vec<String>) -> Request {
+        let (hash, setup, settings) = (
+            sizing::hash(&request.hash, &arguments),
+            self.setup_of(&request),
+            self.settings_of(&request),
+        );
+        lock(&self.setups).insert(hash.clone(), setup);
+        lock(&self.settings).extend(settings.map(|settings| (hash.clone(), settings)));
+        Request { hash, sized_like: arguments, ..request }
+    }
+
+    /// Returns the options of one of this process's requests, with the size that it has for a seed.
+    fn sized_setup(&self, request: &Request, seed: u64) -> anyhow::Result<Arc<Setup>> {
+        let setup = self.setup_of(request);
+        if request.sized_like.is_empty() {
+            return Ok(setup);
+        }
+        let first = self.setup(request.kind(), &request.sized_like)?;
+        Ok(Arc::new(setup.with_size(first.size(&*self.input(&first)?, seed)?)))
     }
 
     /// Returns the resolved settings of one of this process's requests; `None` for a recorded schedule.
@@ -436,7 +474,7 @@ impl<'h> Lab<'h> {
         observer: &mut dyn Observer,
         reads: &Mutex<Reads>,
     ) -> anyhow::Result<Measured> {
-        let setup = self.setup_of(request);
+        let setup = self.reading(|| self.sized_setup(request, stage.seed))?;
         let input = self.input(&setup)?;
         let call = Call {
             policy: setup.policy(),
@@ -462,7 +500,7 @@ impl<'h> Lab<'h> {
         decisions: Option<&str>,
         reads: &Mutex<Reads>,
     ) -> anyhow::Result<Measured> {
-        let setup = self.setup_of(request);
+        let setup = self.sized_setup(request, seed)?;
         let input = self.input(&setup)?;
         let follows = self.follows_records && fauxmaster::kube::real::is_named(setup.policy());
         let call = Call {

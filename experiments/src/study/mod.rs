@@ -6,7 +6,7 @@
 //!
 //! - `file`, `schema` and `options`: the format.
 //! - `design` and `plan`: factors, configurations and runs, all checked before the first run.
-//!   `variables`: the factors that are used as `${NAME}`.
+//!   `variables`: the factors that are used as `${NAME}`. `sizing`: one cell for the runs at one offered load.
 //! - `lab` and `store`: doing a run, and keeping it. `host`: the program in which that happens.
 //! - `code`: the user's policies and metric functions. `reads`: the files that they read, which can outdate a run.
 //! - `runner`: does the runs. `bundle`, `submission` and `on_cell`: in other processes.
@@ -45,6 +45,7 @@ mod report;
 mod results;
 mod runner;
 mod schema;
+mod sizing;
 mod store;
 mod stored;
 mod submission;

@@ -412,6 +412,9 @@ impl Planned {
                 })?;
             requests.push(request);
         }
+        if edition == Edition::Current {
+            super::sizing::share(&mut requests, lab);
+        }
         Ok(requests)
     }
 

@@ -7,12 +7,14 @@
 //! - `names`: the names, labels and units of the numbers.
 //! - `observe`: repeats a run for somebody who looks at its tasks and machines.
 //! - `settings`: the settings of a run with all defaults, and with what its policy brings.
+//! - `sizing`: one size of the cell for several runs.
 //! - `values`: the numbers of a report.
 
 mod inflation;
 pub mod names;
 pub mod observe;
 pub mod settings;
+mod sizing;
 pub mod values;
 
 use std::collections::BTreeMap;
@@ -90,6 +92,8 @@ pub struct Setup {
     resamples: bool,
     /// The arguments that state the defaults of a packing.
     defaults: Vec<String>,
+    /// What takes the place of the offered load.
+    size: Option<crate::work::Size>,
 }
 
 #[derive(Clone, Debug)]
@@ -195,7 +199,12 @@ impl Setup {
             Some(format!("--{}={value}", id.replace('_', "-")))
         };
         let ids = matches.ids().map(clap::Id::as_str).filter(|id| !["trace", "seed"].contains(id));
-        Ok(Self { shape, resamples, defaults: ids.filter(is_default).filter_map(stated).collect() })
+        Ok(Self {
+            shape,
+            resamples,
+            size: None,
+            defaults: ids.filter(is_default).filter_map(stated).collect(),
+        })
     }
 
     /// Returns the setup with the defaults that depend on the content of the trace. `custom` takes the place of the named
@@ -489,6 +498,7 @@ impl Setup {
 
     fn drawn(&self, work: &Work, seed: u64) -> anyhow::Result<Work> {
         let mut work = work.clone();
+        work.fixed_size = self.size;
         if self.resamples {
             work.draw_jobs(seed)?;
         }
@@ -594,10 +604,8 @@ fn measure_replay(
     let extent = Extent {
         warm_up_s: report.warm_up_s,
         arrivals_s: (arrivals_end_s - report.begin_s - report.warm_up_s).max(0.0),
-        arrivals_end_s,
 
         begins_warm: work.scenario.is_recorded || work.recording.cell.kube.is_some(),
-        machine_count: machine_count(&work.recording),
     };
     Measured { coverage, extent: Some(extent), ..values::of_replay(report) }
 }

@@ -41,13 +41,9 @@ pub struct Extent {
     pub warm_up_s: f64,
     /// The time from the end of the warm-up to the end of the arrivals.
     pub arrivals_s: f64,
-    /// The end of the arrivals on the trace's clock.
-    pub arrivals_end_s: f64,
 
     /// Whether the replay begins in a recorded state that needs no warm-up.
     pub begins_warm: bool,
-    /// The size of the cell. Like the time of the arrivals, it may follow from `--offered-load`.
-    pub machine_count: usize,
 }
 
 impl Measured {

@@ -142,7 +142,7 @@ impl Run {
         self.config.accounting.unwrap_or(AccountingName::Limits)
     }
 
-    fn charge(&self) -> Accounting {
+    pub(crate) fn charge(&self) -> Accounting {
         self.accounting_name().at(self.ratio())
     }
 

@@ -22,11 +22,14 @@ pub(super) fn follows_usage(options: &Options) -> bool {
     options.reclaim.is_some() && options.policy.abilities().reclaims
 }
 
-/// The arguments of [`offered_load::resize_cell`].
+/// What an offered load has made of a workload.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct FixedCell {
+pub struct Size {
+    /// The arguments of [`offered_load::resize_cell`].
     machine_count: usize,
     seed: u64,
+    /// The factor on the times between arrivals, if these have changed instead.
+    stretch: Option<f64>,
 }
 
 /// Counts the simulated time as progress.
@@ -44,10 +47,16 @@ impl Watch for Passing {
 impl Work {
     /// Lets an offered load give this work the machines that it gave `prepared` with this seed, whichever jobs are drawn.
     pub fn keep_machines_of(&mut self, prepared: &Self, seed: u64) {
-        self.fixed_cell = Some(FixedCell {
-            machine_count: offered_load::machine_count(&prepared.recording),
+        self.fixed_size = Some(Size { stretch: None, ..prepared.size(seed) });
+    }
+
+    /// Returns the size of work that was prepared with this seed.
+    pub(crate) fn size(&self, seed: u64) -> Size {
+        Size {
+            machine_count: offered_load::machine_count(&self.recording),
             seed,
-        });
+            stretch: self.stretch,
+        }
     }
 
     /// Leaves the offered load out of reports, which saves a replay for each.
@@ -148,6 +157,11 @@ impl Work {
         Ok(())
     }
 
+    fn stretch_arrivals(&mut self, factor: f64) -> anyhow::Result<()> {
+        self.stretch = Some(factor);
+        Ok(self.change_history(&mut |log| offered_load::scale_arrivals(log, factor))?)
+    }
+
     fn resize_cell(&mut self, count: usize, seed: u64) -> Result<(), TraceError> {
         let totals = self.recording.totals();
         // No other job names a machine.
@@ -166,7 +180,10 @@ impl Work {
         wanted: f64,
         options: &Options,
     ) -> anyhow::Result<()> {
-        self.wanted_load = Some(wanted);
+        self.wanted_load = self.fixed_size.is_none().then_some(wanted);
+        if let Some(factor) = self.fixed_size.and_then(|size| size.stretch) {
+            return self.stretch_arrivals(factor);
+        }
         if self.scales_arrivals() {
             let demand = self.demand_of_job_log(options);
             let standing = demand.standing_load();
@@ -177,9 +194,9 @@ impl Work {
             let factor = demand
                 .stretch_for(wanted)
                 .context("the log needs work that arrives at different times")?;
-            return Ok(self.change_history(&mut |log| offered_load::scale_arrivals(log, factor))?);
+            return self.stretch_arrivals(factor);
         }
-        if let Some(FixedCell { machine_count, seed }) = self.fixed_cell {
+        if let Some(Size { machine_count, seed, .. }) = self.fixed_size {
             self.resize_cell(machine_count, seed)?;
             self.even_out_racks();
             return Ok(());

@@ -1,14 +1,13 @@
 //! Cautions about the comparison itself: what else differs, what has no effect, and what a winner pays unseen.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use fauxmaster::measure::names::Better;
-use fauxmaster::measure::values::Extent;
+
 use fauxmaster::metrics::{amount, distinct};
-use replay::metrics::Unit;
 
 use super::{Caution, Check};
-use crate::number::counted;
+
 use crate::study::code::parameter_name;
 use crate::study::confounders::Confounder;
 use crate::study::design::listed;
@@ -75,46 +74,6 @@ impl Check<'_> {
                 .zip(design.baseline(own).and_then(value))
                 .is_some_and(|(own, base)| own != base)
         })
-    }
-
-    /// Finds runs of one workload at one offered load that have got different machines or arrivals to reach that load.
-    pub(super) fn resized(&self) -> Option<Caution> {
-        const ASKED: [&str; 6] = ["offered-load", "trace", "from", "for", "until", "load"];
-        let study = self.results.study;
-        let mut groups: BTreeMap<Vec<&String>, Vec<(usize, Extent)>> = BTreeMap::new();
-        for &configuration in &self.finished {
-            let arguments = &study.requests[configuration].arguments;
-            if arguments.iter().any(|argument| option_of(argument) == "offered-load") {
-                let asked =
-                    arguments.iter().filter(|argument| ASKED.contains(&option_of(argument)));
-                groups
-                    .entry(asked.collect())
-                    .or_default()
-                    .extend(self.extent(configuration).map(|own| (configuration, own)));
-            }
-        }
-
-        let differing = |describe: fn(&Extent) -> String| {
-            groups.values().find_map(|group| {
-                let values = distinct(group.iter().map(|(_, extent)| describe(extent)));
-                let named = values.iter().map(|value| {
-                    let having = group.iter().filter(|(_, extent)| describe(extent) == *value);
-                    format!(
-                        "{value} for {}",
-                        study.design.describe(&having.map(|(own, _)| *own).collect())
-                    )
-                });
-                (values.len() > 1).then(|| listed(named.collect()))
-            })
-        };
-        let difference = differing(|extent| {
-            format!("arrivals until {}", amount(extent.arrivals_end_s, Unit::Seconds))
-        })
-        .or_else(|| differing(|extent| counted(extent.machine_count, "machine")))?;
-        Some(Caution::warning(format!(
-            "`offered-load` adjusts each run by itself, so the runs also differ, with {difference}; to give all runs the \
-             same jobs and machines, leave that option out"
-        )))
     }
 
     /// Finds the factors whose levels all have the same results. `traps` covers the parameters of custom policies.

@@ -61,7 +61,6 @@ pub(super) fn of(results: &Results<'_>, inputs: &[Input]) -> Vec<Caution> {
     let mut cautions = check.of_runs();
     cautions.extend(check.confounders());
     let of_design = [
-        Check::resized,
         Check::idle,
         Check::overloaded,
         Check::cold,
