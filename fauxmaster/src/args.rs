@@ -168,7 +168,9 @@ pub struct PolicyArgs {
     /// usage sample of Google's 2011 trace (clusterdata-2011-2).
     #[arg(long, value_name = "cpu=C,ram=R", default_value = "cpu=0.27,ram=0.79")]
     pub usage_ratio: RatioArg,
-    /// Order in which tasks of equal priority are scheduled [default: fifo]
+    /// Order in which tasks of equal priority are scheduled.
+    ///
+    /// The default is the order of submission.
     #[arg(long, value_enum)]
     pub queue: Option<QueueName>,
     /// Random seed.

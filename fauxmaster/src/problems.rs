@@ -157,7 +157,7 @@ mod tests {
         check(&["--warm-up=--soon"], Code::BadValue, "invalid value '--soon' for 'warm_up': ");
         let possible = "invalid value 'x' for 'start': the possible values are ";
         check(&["--start=x"], Code::BadValue, possible);
-        check(&["--drain=2"], Code::BadValue, "invalid value '2' for 'drain': it is either on");
+        check(&["--oracle=2"], Code::BadValue, "invalid value '2' for 'oracle': it is either on");
         let unknown = "there is no option 'warm_upp'; did you mean 'warm_up'?";
         check(&["--warm-upp=1h"], Code::UnknownOption, unknown);
         check(&["--for=1h", "--for=2h"], Code::Conflict, "'for_' is given twice");

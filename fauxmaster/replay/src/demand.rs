@@ -106,8 +106,15 @@ impl LogDemand {
         Self { curve: Curve::new(&history.cell), span_us, standing: [0; 5], counts_all }
     }
 
-    /// Adds the jobs of a history, or of the next piece of its stream.
-    pub fn add(&mut self, history: &History, accounting: Accounting, never_ran: NeverRan) {
+    /// Adds the jobs of a history, or of the next piece of its stream. `count_of` says for how many tasks the one with a
+    /// number stands.
+    pub fn add(
+        &mut self,
+        history: &History,
+        count_of: &dyn Fn(usize) -> u32,
+        accounting: Accounting,
+        never_ran: NeverRan,
+    ) {
         // Such a task counts from the beginning, in whichever piece it is.
         if !history.totals().has_indirect_arrivals {
             self.curve.settle(first_us(history));
@@ -131,7 +138,8 @@ impl LogDemand {
                 history.profile(id.job).task_counts.is_some_and(|counts| id.position >= counts[1]);
             let counts = arrives && !is_spare && is_offered(life, history, never_ran);
             let Some(from_us) = arrived_us[number].filter(|_| counts) else { continue };
-            let mut amounts = amounts_of(job, task, accounting);
+            let mut amounts =
+                amounts_of(job, task, accounting).map(|it| it * i128::from(count_of(number)));
             let mut length_us = life.duration_us(&history.acts);
             if self.counts_all {
                 length_us =

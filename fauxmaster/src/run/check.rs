@@ -54,7 +54,7 @@ impl Run {
     pub(crate) fn check(&self) -> anyhow::Result<()> {
         self.queueing()?;
         // The trace may still choose a discipline.
-        if self.queue.is_some() || self.is_settled {
+        if self.queue.is_some() || self.has_master_rules() || self.is_settled {
             self.check_read_by(&[self.queue().to_owned()])?;
         }
         ensure!(

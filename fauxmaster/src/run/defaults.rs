@@ -149,7 +149,7 @@ impl RunConfig {
         });
 
         let has_curves = work.recording.usage.as_ref().is_some_and(|usage| usage.has_curves());
-        let has_batch_usage = has_curves && survey.finite_count > 0;
+        let has_batch_usage = has_curves && survey.batch_count > 0;
         self.usage_clock.get_or_insert(if has_batch_usage {
             UsageClock::Progress
         } else {

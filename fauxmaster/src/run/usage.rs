@@ -230,8 +230,7 @@ impl Run {
             )
         );
         let survey = work.survey();
-        let follows_jobs =
-            self.usage_follows_progress() && survey.finite_count == survey.task_count;
+        let follows_jobs = self.usage_follows_progress() && survey.batch_count == survey.task_count;
         ensure!(
             self.right_size.is_none() || !work.is_generated(),
             problem!(UnfitTrace, "{--right-size}: the jobs of a synthetic trace have no past")

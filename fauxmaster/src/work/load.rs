@@ -95,16 +95,22 @@ impl Work {
         }
         let survey = self.survey();
         // The usage of a service stays on the trace's clock.
-        let has_fixed_clock = history.usage.is_some() && survey.finite_count < survey.task_count;
+        let has_fixed_clock = history.usage.is_some() && survey.batch_count < survey.task_count;
         let has_made_up_machines = traits.is_generated && self.name.options().cluster.is_empty();
-        traits.is_job_log && survey.finite_count > 0 && !has_fixed_clock && !has_made_up_machines
+        traits.is_job_log && survey.batch_count > 0 && !has_fixed_clock && !has_made_up_machines
     }
 
     fn demand_of_job_log(&self, options: &Options) -> LogDemand {
         let mut demand = LogDemand::new(&self.recording, self.edition == Edition::Current);
-        self.each_history(&mut |history| {
-            demand.add(history, options.accounting, options.never_ran)
-        });
+        let Options { accounting, never_ran, .. } = *options;
+        // Only some tasks of an elastic gang count.
+        if self.recording.gangs {
+            self.each_history(&mut |history| demand.add(history, &|_| 1, accounting, never_ran));
+        } else {
+            self.each_folded(&mut |history, count_of| {
+                demand.add(history, count_of, accounting, never_ran)
+            });
+        }
         demand
     }
 

@@ -24,6 +24,8 @@ const PAST_USAGE_US: u64 = (HISTORY_HOURS as u64 + 1) * HOUR_S * 1_000_000;
 /// Returns a number that orders a task's job among those of all pieces.
 type PlaceOf<'a> = &'a dyn Fn(TaskId) -> u64;
 
+pub(super) type CountOf<'a> = &'a dyn Fn(usize) -> u32;
+
 const READABLE: &str = "this process has written the temporary files";
 
 impl Work {
@@ -78,6 +80,14 @@ impl Work {
             let Piece { history, folds, .. } = piece.unfolded();
             visit(&history, &|task| folds[history.number(task) as usize].place);
         });
+    }
+
+    /// Visits all tasks without unfolding large jobs, and tells for how many tasks the one with a number stands.
+    pub(crate) fn each_folded(&self, visit: &mut dyn FnMut(&History, CountOf<'_>)) {
+        if !self.is_streamed() {
+            return visit(&self.recording, &|_| 1);
+        }
+        self.each_piece(&mut |piece| visit(&piece.history, &|number| piece.folds[number].count));
     }
 
     /// Visits the jobs on disk, in folded pieces by the times at which they begin.

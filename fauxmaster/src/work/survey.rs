@@ -4,13 +4,16 @@ use traces::events::original_job;
 use traces::history::History;
 
 use super::Work;
+use super::streamed::CountOf;
 
 /// The counts of a whole workload, also if it is on disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Survey {
     pub task_count: u64,
+    /// The tasks that end by themselves, and that the trace does not call a service.
+    pub batch_count: u64,
     /// The tasks that end by themselves, and the sum of their run times.
-    pub finite_count: u64,
+    finite_count: u64,
     finite_us: u128,
     /// The tasks that have a time limit.
     pub limited_count: u64,
@@ -19,19 +22,19 @@ pub(crate) struct Survey {
 }
 
 impl Survey {
-    fn add(&mut self, history: &History, is_list: bool) {
-        for ((id, job, _), life) in history.cell.tasks().zip(&history.lives) {
+    fn add(&mut self, history: &History, count_of: CountOf<'_>, is_list: bool) {
+        for (number, ((id, ..), life)) in history.cell.tasks().zip(&history.lives).enumerate() {
             let (key, duration_us) = (original_job(life.key.job), life.duration_us(&history.acts));
-            self.task_count += 1;
-            self.finite_count += u64::from(duration_us.is_some());
-            self.finite_us += u128::from(duration_us.unwrap_or(0));
+            let is_batch = duration_us.is_some() && !history.log.services.contains(&key);
+            let count = u64::from(count_of(number));
+            self.task_count += count;
+            self.batch_count += count * u64::from(is_batch);
+            self.finite_count += count * u64::from(duration_us.is_some());
+            self.finite_us += u128::from(count) * u128::from(duration_us.unwrap_or(0));
             self.limited_count +=
-                u64::from(history.requested_us.get(&key).is_some_and(|&us| us > 0));
+                count * u64::from(history.requested_us.get(&key).is_some_and(|&us| us > 0));
             self.has_replicas = self.has_replicas
-                || id.position == 1
-                    && job.tasks.len() > 1
-                    && history.is_service(id.job)
-                    && (!is_list || duration_us.is_none() || history.log.services.contains(&key));
+                || id.position == 1 && history.is_service(id.job) && !(is_list && is_batch);
         }
     }
 
@@ -48,7 +51,7 @@ impl Work {
     pub(crate) fn survey(&self) -> &Survey {
         self.survey.get_or_init(|| {
             let (mut survey, is_list) = (Survey::default(), self.name.traits().is_job_log);
-            self.each_history(&mut |history| survey.add(history, is_list));
+            self.each_folded(&mut |history, count_of| survey.add(history, count_of, is_list));
             survey
         })
     }

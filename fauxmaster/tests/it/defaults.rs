@@ -72,8 +72,11 @@ fn every_policy_serves_jobs_in_the_order_of_submission_and_at_once() {
 #[test]
 fn an_evicted_task_restarts_unless_its_discipline_suspends_it() {
     let site = site(&[
-        ("bands.csv", "id,submit,duration,cpu,priority low,0,2h,2,batch high,30m,10m,2,production"),
-        ("equal.csv", "id,submit,duration,cpu long,0,2h,2 short,30m,10m,2"),
+        (
+            "bands.csv",
+            "id,submit,duration,cpu,priority low,0,2h,2,batch high,1800,10m,2,production",
+        ),
+        ("equal.csv", "id,submit,duration,cpu long,0,2h,2 short,1800,10m,2"),
         ("alone.csv", "id,submit,duration,cpu long,0,10h,2"),
     ]);
     let bands = "--trace bands.csv --cluster 1:cpu=2";
@@ -97,7 +100,7 @@ fn an_evicted_task_restarts_unless_its_discipline_suspends_it() {
 fn a_job_that_waits_takes_its_usage_along() {
     let site = site(&[
         ("jobs.csv", "id,submit,duration,cpu a,0,1h,4 b,0,1h,4"),
-        ("usage.csv", "id,time,cpu a,0,3 a,1h,0 b,0,3 b,1h,0"),
+        ("usage.csv", "id,time,cpu a,0,3 a,3600,0 b,0,3 b,3600,0"),
     ]);
     let options = "--trace jobs.csv --usage usage.csv --cluster 1:cpu=4,idle=0,peak=4kW";
     check(&site, options, "energy_kwh", 6.0);
@@ -107,9 +110,8 @@ fn a_job_that_waits_takes_its_usage_along() {
 #[test]
 fn an_offered_load_keeps_the_machines_and_has_one_definition() {
     let jobs = "id,submit,duration,cpu a,0,100,2 b,100,100,2 c,200,200,2";
-    let with_service =
-        "id,submit,duration,cpu,service web,0,,1,true a,0,100,1,false b,400,100,1,false";
-    let table = site(&[("jobs.csv", jobs), ("mixed.csv", with_service)]);
+    let with_endless = "id,submit,start,end,state,cpu web,0,0,,RUNNING,1 a,0,0,100,COMPLETED,1 b,400,400,500,COMPLETED,1";
+    let table = site(&[("jobs.csv", jobs), ("mixed.csv", with_endless)]);
     let log = log(4, &[[0, 100, 2, -1], [100, 100, 2, -1], [200, 200, 2, -1]]);
     assert_near(&replay(&table, "--trace jobs.csv --cluster 2:cpu=2")["offered_load"], 1.0, 1e-9);
     assert_near(&replay(&log, "--trace log.swf")["offered_load"], 1.0, 1e-9);
@@ -117,7 +119,7 @@ fn an_offered_load_keeps_the_machines_and_has_one_definition() {
     replay(&table, "--trace jobs.csv --cluster 2:cpu=2 --offered-load 0.5 --jobs out.csv");
     assert_eq!(table.column("out.csv", "submission_time"), "0.0 200.0 400.0");
 
-    // The service takes a quarter of the cell however often jobs arrive.
+    // The job without an end takes a quarter of the cell however often jobs arrive.
     let mixed = "--trace mixed.csv --cluster 1:cpu=4 --offered-load";
     assert_near(&replay(&table, &format!("{mixed} 0.75"))["offered_load"], 0.75, 1e-6);
     let refused = run(&table, &format!("{mixed} 0.2"));
@@ -188,8 +190,8 @@ fn googles_trace_begins_empty_by_limits_at_a_high_load_unless_an_option_says_oth
 
 #[test]
 fn averages_end_with_the_arrivals_unless_the_jobs_are_one_batch() {
-    let hourly: String = (0..20).map(|hour| format!(" j{hour},{hour}h,1h,2")).collect();
-    let stream = format!("id,submit,duration,cpu{hourly} last,20h,20h,1");
+    let hourly: String = (0..20).map(|hour| format!(" j{hour},{},1h,2", hour * 3600)).collect();
+    let stream = format!("id,submit,duration,cpu{hourly} last,72000,20h,1");
     let site =
         site(&[("stream.csv", &stream), ("batch.csv", "id,submit,duration,cpu a,0,1h,1 b,1,2h,1")]);
     check(&site, "--trace stream.csv --cluster 1:cpu=2", "cpu_allocation", 1.0);
@@ -218,7 +220,7 @@ fn power_follows_the_busier_of_cpu_and_gpus() {
 fn kubernetes_spreads_a_service_and_not_an_array() {
     let header = "id,submit,duration,cpu,ram,tasks,service";
     let (service, array) =
-        (format!("{header} web,0,1h,1,1Gi,3,true"), format!("{header} sweep,0,1h,1,1Gi,3,false"));
+        (format!("{header} web,0,1h,1,1Gi,3,web"), format!("{header} sweep,0,1h,1,1Gi,3,"));
     let site = site(&[("service.csv", &service), ("array.csv", &array)]);
     let machine_count = |options: &str| {
         let cell = "--cluster 3:cpu=16,ram=64Gi --policy kube-1.34-most-allocated --tasks out.csv";
@@ -237,7 +239,7 @@ fn kubernetes_spreads_a_service_and_not_an_array() {
 fn an_export_records_its_defaults_and_one_of_0_6_has_those_of_that_release() {
     let site = site(&[(
         "jobs.csv",
-        "id,submit,duration,cpu,priority low,0,2h,2,batch high,30m,10m,2,production",
+        "id,submit,duration,cpu,priority low,0,2h,2,batch high,1800,10m,2,production",
     )]);
     replay(&site, "--trace jobs.csv --cluster 1:cpu=2 --export export");
     let path = site.folder.path().join("export/settings.json");

@@ -37,7 +37,7 @@ pub struct FidelityArgs {
     pub(super) speed_up: Option<f64>,
     /// Placement policies to compare
     ///
-    /// The default is the policy of the --cell or of an exported trace, and otherwise least-loss.
+    /// The default is the policy of the --cell or of an exported trace, and otherwise that of a new cell.
     #[arg(long, alias = "policy", value_name = "NAMES", value_delimiter = ',')]
     pub(super) policies: Vec<String>,
     /// Queue disciplines to compare
@@ -135,6 +135,7 @@ impl FidelityArgs {
             ..RunConfig::default()
         };
         let mut config = config.with_trace_settings()?;
+        config.policy.get_or_insert_with(|| cell::live::Settings::default().policy);
         let queues: Vec<String> =
             config.queue.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect();
         config.queue = queues.first().cloned();
