@@ -110,8 +110,8 @@ fn a_job_that_waits_takes_its_usage_along() {
 #[test]
 fn an_offered_load_keeps_the_machines_and_has_one_definition() {
     let jobs = "id,submit,duration,cpu a,0,100,2 b,100,100,2 c,200,200,2";
-    let with_endless = "id,submit,start,end,state,cpu web,0,0,,RUNNING,1 a,0,0,100,COMPLETED,1 b,400,400,500,COMPLETED,1";
-    let table = site(&[("jobs.csv", jobs), ("mixed.csv", with_endless)]);
+    let with_initial = "id,submit,duration,cpu web,0,9000,1 a,100,100,1 b,500,100,1";
+    let table = site(&[("jobs.csv", jobs), ("mixed.csv", with_initial)]);
     let log = log(4, &[[0, 100, 2, -1], [100, 100, 2, -1], [200, 200, 2, -1]]);
     assert_near(&replay(&table, "--trace jobs.csv --cluster 2:cpu=2")["offered_load"], 1.0, 1e-9);
     assert_near(&replay(&log, "--trace log.swf")["offered_load"], 1.0, 1e-9);
@@ -119,8 +119,8 @@ fn an_offered_load_keeps_the_machines_and_has_one_definition() {
     replay(&table, "--trace jobs.csv --cluster 2:cpu=2 --offered-load 0.5 --jobs out.csv");
     assert_eq!(table.column("out.csv", "submission_time"), "0.0 200.0 400.0");
 
-    // The job without an end takes a quarter of the cell however often jobs arrive.
-    let mixed = "--trace mixed.csv --cluster 1:cpu=4 --offered-load";
+    // The job from before the window takes a quarter of the cell however often jobs arrive.
+    let mixed = "--trace mixed.csv --from 100s --cluster 1:cpu=4 --offered-load";
     assert_near(&replay(&table, &format!("{mixed} 0.75"))["offered_load"], 0.75, 1e-6);
     let refused = run(&table, &format!("{mixed} 0.2"));
     assert!(String::from_utf8_lossy(&refused.stderr).contains("alone offer a load of 0.25"));
