@@ -8,6 +8,7 @@ options:
   spread-services: true
   racks: 10
   trials: 1
+  keep-constraints: false
 vary:
   policy: [borg-hybrid, kube-1.34, kube-1.34-most-allocated, shape-fit-2, random-fit]
   pending-share: [0.005, 0.01, 0.02, 0.05]

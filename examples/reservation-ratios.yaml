@@ -1,7 +1,13 @@
 title: Machines by the ratio of reservation to limit
 about: Compactions of the bundled Google snapshot. docs/reference/packing.md gives the source of each ratio.
 run: compact
-options: { trace: google-2011-t0, policy: borg-hybrid, queue: round-robin, trials: 1 }
+options:
+  trace: google-2011-t0
+  policy: borg-hybrid
+  queue: round-robin
+  trials: 1
+  pending-allowance: 0.002
+  keep-constraints: false
 vary:
   reservation:
     no reclamation: { accounting: limits }

@@ -356,11 +356,12 @@ pub struct CompactShape {
     /// Number of trials, each with a different random machine order.
     #[arg(long, default_value_t = 11, value_parser = up_to::<1100>)]
     pub trials: usize,
-    /// Fraction of tasks that may stay pending, such as 0.01 or 1%.
+    /// Fraction of tasks that may stay pending, instead of --pending-share.
     ///
-    /// The fraction must be at least 0 and less than 1.
-    #[arg(long, value_name = "SHARE", default_value_t = PENDING_ALLOWANCE, value_parser = share)]
-    pub pending_allowance: f64,
+    /// The Borg paper allows 0.2%. This measure rewards a policy for leaving the largest tasks pending. The fraction must be
+    /// at least 0 and less than 1.
+    #[arg(long, value_name = "SHARE", value_parser = share)]
+    pub pending_allowance: Option<f64>,
     /// Choose machines from N copies of the cell.
     ///
     /// By default, the machines are copied as often as the workload needs.
@@ -392,7 +393,7 @@ impl CompactShape {
             seed: self.policy.seed,
             trials: self.trials,
             clones: self.clone,
-            pending_allowance: self.pending_allowance,
+            pending_allowance: self.pending_allowance.unwrap_or(PENDING_ALLOWANCE),
             speed: self.policy.speed(),
         })
     }

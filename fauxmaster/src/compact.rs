@@ -8,17 +8,18 @@
 //!
 //! As in the paper:
 //!
-//! - A share of the tasks may stay pending, and only picky ones, if there are any.
 //! - Tasks tied to a machine are left out.
-//! - Jobs larger than half the cell get soft constraints instead of hard ones.
 //! - If the workload needs more machines than the cell has, the cell's machines are copied first.
 //! - The result is the 90th percentile over the trials.
 //!
-//! [`CompactRules`] change the first and the third of these, and the order of machines.
+//! By default, a share of each resource's demand may stay pending, and hard constraints stay hard. Under
+//! [`CompactRules::PAPER`], a share of the tasks may stay pending (only picky ones, if there are any), and jobs larger than
+//! half the cell get soft constraints. That method rewards a policy for leaving out the largest tasks.
 //!
 //! Source: Borg (EuroSys '15) §5.1; Verma et al., "Evaluating job packing in warehouse-scale
 //! computing" (CLUSTER 2014).
 
+mod demand;
 pub(crate) mod rules;
 
 use std::borrow::Cow;
@@ -33,15 +34,15 @@ use scheduler::{Accounting, PassOptions, PendingLimit, Plan, Policy, Slot, Snaps
 use traces::Trace;
 use warnings::Warning;
 
-pub use self::rules::{CompactRules, MachineOrder};
+pub use self::demand::Demand;
+pub use self::rules::{CompactRules, FitRules, MachineOrder};
 use crate::bound::Volume;
 use crate::measure::cpu_seconds;
 use crate::pack::QueueChoice;
 use crate::report::CompactReport;
-use crate::run::values::ShareArg;
 use crate::workload::{self, machine_order, pass_seed};
 
-/// The share of tasks that may stay pending (Borg §5.1: 0.2 %).
+/// The share of tasks that may stay pending in the paper (Borg §5.1: 0.2 %).
 pub const PENDING_ALLOWANCE: f64 = 0.002;
 
 /// A task is picky if fewer than one machine in this many could run it when empty. Our reading of
@@ -66,14 +67,14 @@ pub struct CompactOptions {
     pub trials: usize,
     /// Number of copies of the cell's machines to draw from; `None` uses as many as are needed.
     pub clones: Option<usize>,
-    /// The share of tasks that may stay pending, at least 0 and below 1.
+    /// The share of tasks that may stay pending, at least 0 and below 1. [`CompactRules::pending_share`] takes its place.
     pub pending_allowance: f64,
     /// The scheduler's speed-ups, which do not change the result.
     pub speed: Speed,
 }
 
 impl CompactOptions {
-    /// Returns the paper's options for a policy: 11 trials, 0.2 % of tasks pending, limits charged.
+    /// Returns the paper's options for a policy: 11 trials, and limits are charged.
     #[must_use]
     pub fn new(policy: Policy, seed: u64) -> Self {
         Self {
@@ -163,7 +164,7 @@ pub struct Compaction<'a> {
     volume: Volume,
     allowed: usize,
     /// The limits of all tasks together.
-    demand: [u128; 4],
+    demand: Demand,
     /// Whether each task may stay pending, in the order of the cell's tasks; `None`: any task may.
     picky: Option<Vec<bool>>,
     /// The tasks that fit on no machine of the cell, even an empty one.
@@ -248,13 +249,13 @@ impl<'a> Compaction<'a> {
         }
         let fitting = fitting_machines(&cell, &tasks);
         let hopeless = tasks.iter().zip(&fitting).filter(|it| *it.1 == 0).map(|it| *it.0).collect();
-        let demand = rules::demand(&cell, &tasks);
+        let demand = Demand::of(&cell, tasks.iter().copied());
         let (volume, allowed, picky) = match rules.pending_share {
             Some(share) => {
-                let limits = demand.map(|it| share.of(it));
-                let allowed = rules::most_within(&cell, &tasks, limits);
+                let limits = demand.share(share);
+                let allowed = limits.most_covered(&cell, &tasks);
                 let whole = Volume::of(&cell, &tasks, options.accounting, 0, None);
-                (whole.without(limits, allowed), allowed, None)
+                (whole.without(limits.resources(), allowed), allowed, None)
             }
             None => by_task_count(&cell, &tasks, options, &fitting),
         };
@@ -274,13 +275,13 @@ impl<'a> Compaction<'a> {
         })
     }
 
-    /// Returns the cell, with the hard constraints of jobs larger than half of it made soft.
+    /// Returns the cell as the rules have changed it.
     #[must_use]
     pub fn cell(&self) -> &Cell {
         &self.cell
     }
 
-    /// Returns where the compaction departs from the paper's method.
+    /// Returns the method of the compaction.
     #[must_use]
     pub fn rules(&self) -> CompactRules {
         self.rules
@@ -292,7 +293,13 @@ impl<'a> Compaction<'a> {
         &self.tasks
     }
 
-    /// Returns the number of tasks that may stay pending.
+    /// Returns the demand that may stay pending; `None` if only the number of tasks is limited.
+    #[must_use]
+    pub fn pending_demand(&self) -> Option<Demand> {
+        self.rules.pending_share.map(|share| self.demand.share(share))
+    }
+
+    /// Returns the maximum number of tasks that may stay pending.
     #[must_use]
     pub fn pending_allowed(&self) -> usize {
         self.allowed
@@ -313,7 +320,7 @@ impl<'a> Compaction<'a> {
         }
         let mut once = machine_order(&self.cell, 1, self.options.seed, trial);
         if self.rules.machine_order == MachineOrder::LargestFirst {
-            rules::sort_by_size(&self.cell, &mut once, self.demand);
+            rules::sort_by_size(&self.cell, &mut once, self.demand.resources());
         }
         (0..)
             .take(clones)
@@ -375,15 +382,11 @@ impl<'a> Compaction<'a> {
         if self.rules.repeats_order() { CLONES_MAX } else { 1 }
     }
 
-    /// Whether these tasks are few enough to stay pending.
-    fn may_stay(&self, pending: &[TaskId]) -> bool {
-        let is_within = |share: ShareArg| {
-            rules::demand(&self.cell, pending)
-                .into_iter()
-                .zip(self.demand)
-                .all(|(own, all)| own <= share.of(all))
-        };
-        pending.len() <= self.allowed && self.rules.pending_share.is_none_or(is_within)
+    /// Whether these tasks are few and small enough to stay pending.
+    #[must_use]
+    pub fn may_stay(&self, pending: &[TaskId]) -> bool {
+        let covers = |demand: Demand| demand.covers(&self.cell, pending.iter().copied());
+        pending.len() <= self.allowed && self.pending_demand().is_none_or(covers)
     }
 
     fn report(&self, clones: usize, trials: &[Trial]) -> CompactReport {
@@ -573,7 +576,7 @@ fn count_tasks(cell: &Cell, tasks: &[TaskId]) -> usize {
 
 /// Makes the hard rules of jobs larger than half the cell soft (Borg §5.1). Returns the cell and
 /// the number of these jobs.
-pub(crate) fn soften_large_jobs<'a>(cell: &'a Cell, tasks: &[TaskId]) -> (Cow<'a, Cell>, usize) {
+fn soften_large_jobs<'a>(cell: &'a Cell, tasks: &[TaskId]) -> (Cow<'a, Cell>, usize) {
     let mut packed: BTreeMap<cell::JobId, usize> = BTreeMap::new();
     for task in tasks {
         *packed.entry(task.job).or_default() += 1;
@@ -639,12 +642,6 @@ fn fitting_machines(cell: &Cell, tasks: &[TaskId]) -> Vec<usize> {
         })
     };
     tasks.iter().map(&mut judge).collect()
-}
-
-/// Returns the number of jobs whose hard rules a compaction makes soft, unless it keeps constraints.
-#[must_use]
-pub fn softened_job_count(trace: &Trace) -> usize {
-    soften_large_jobs(&trace.cell, &workload::from_scratch(trace)).1
 }
 
 #[cfg(test)]

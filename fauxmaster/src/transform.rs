@@ -2,7 +2,7 @@
 //!
 //! In: a trace, the options of a compaction and a [`Transform`]. Out: the machines that the changed
 //! workload needs, trial by trial. Each of several cells is compacted from all machines of the trace, with
-//! its own pending allowance, and their sizes are added. Jobs in an alloc set stay with it.
+//! its own share that may stay pending, and their sizes are added. Jobs in an alloc set stay with it.
 //!
 //! Source: Borg (EuroSys '15) §5.2 to §5.4, figures 5, 6, 7 and 9.
 
@@ -18,11 +18,9 @@ use rayon::prelude::*;
 use scheduler::{Accounting, Snapshot, pass_on};
 use serde::Serialize;
 use traces::Trace;
-use warnings::problem;
 
 use crate::compact::{
-    CompactError, CompactOptions, CompactRules, Compaction, Costs, PENDING_ALLOWANCE, compact,
-    nearest_rank,
+    CompactError, CompactOptions, CompactRules, Compaction, Costs, compact, nearest_rank,
 };
 use crate::report::CompactReport;
 use crate::workload::{self, Purpose};
@@ -107,7 +105,7 @@ pub struct TransformArgs {
     /// fits nowhere is dropped (`lower`) or gets a machine of its own (`upper`).
     #[arg(long, value_name = "TRANSFORM", default_value = "none")]
     pub transform: Transform,
-    /// Where the method is not the paper's.
+    /// The method.
     #[command(flatten)]
     pub rules: CompactRules,
 }
@@ -118,11 +116,7 @@ impl TransformArgs {
     /// # Errors
     /// If both are given.
     pub fn check(&self, options: &CompactOptions) -> anyhow::Result<()> {
-        anyhow::ensure!(
-            self.rules.pending_share.is_none() || options.pending_allowance == PENDING_ALLOWANCE,
-            problem!(Conflict, "{--pending-share} takes the place of {--pending-allowance}")
-        );
-        Ok(())
+        self.rules.check(options)
     }
 }
 

@@ -26,16 +26,16 @@ use crate::report::{AgainstReport, Fewer, ImprovedReport, PolicyReport};
 ///
 /// # Errors
 /// As in [`compact::improve`](crate::compact::improve), for any of the policies.
-pub fn improve<'a>(
+pub fn improve(
     trace: &Trace,
-    setup: impl Into<Setup<'a>>,
+    setup: Setup<'_>,
     against: &[Policy],
     effort: Effort,
     budget: Budget,
     certificate: &Path,
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ImprovedReport> {
-    let setup @ Setup { options, rules } = setup.into();
+    let Setup { options, rules } = setup;
     let began = Instant::now();
     let all: Vec<CompactOptions> = std::iter::once(&options.policy)
         .chain(against)

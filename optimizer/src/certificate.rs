@@ -6,7 +6,7 @@
 //! add up to less than the price of all tasks cannot hold the tasks: at least as many machines are
 //! needed as it takes, in their given order, for the values to reach the price. Tasks that may stay
 //! pending are left out of the total, the most expensive first, so that the bound holds whichever
-//! tasks wait. This is weak duality of the configuration LP (Gilmore and Gomory 1961); it holds for
+//! tasks wait; where their demand is limited, `pending` proves that less is left out. This is weak duality of the configuration LP (Gilmore and Gomory 1961); it holds for
 //! any prices.
 //!
 //! The verifier proves each machine's value with multipliers, a price for each unit of each
@@ -16,6 +16,7 @@
 //! fillings instead. All arithmetic is in integers.
 
 mod enumeration;
+mod pending;
 
 use serde::{Deserialize, Serialize};
 
@@ -116,6 +117,13 @@ pub struct Verified {
 }
 
 impl Verified {
+    /// Raises the bounds for packings whose pending tasks have at most these limits of CPU, RAM, disk and GPU in all.
+    /// `certificate` is the verified certificate.
+    pub fn limit_pending(&mut self, model: &Model, certificate: &Certificate, limits: [u128; 4]) {
+        let left_out = pending::highest_price(model, certificate, limits);
+        self.total = self.total.max(total_price(model, certificate).saturating_sub(left_out));
+    }
+
     /// Returns the share of the tasks' price that a machine of each shape holds at most; `None` if they have no price.
     pub(crate) fn shares(&self) -> Option<Vec<f64>> {
         (self.total > 0)
@@ -198,7 +206,6 @@ pub fn verify(model: &Model, certificate: &Certificate) -> Result<Verified, Flaw
         })
         .collect::<Result<_, Flaw>>()?;
     let prices = || model.tasks.iter().zip(&certificate.tasks);
-    let all: u128 = prices().map(|(task, of)| u128::from(task.count) * u128::from(of.price)).sum();
     // Whichever tasks stay pending, their total price is at most that of the most expensive tasks
     // that may.
     let mut waiting: Vec<(u64, u64)> =
@@ -210,7 +217,12 @@ pub fn verify(model: &Model, certificate: &Certificate) -> Result<Verified, Flaw
         left_out += u128::from(price) * u128::from(taken);
         allowed -= taken;
     }
-    Ok(Verified { total: all - left_out, values })
+    Ok(Verified { total: total_price(model, certificate) - left_out, values })
+}
+
+fn total_price(model: &Model, certificate: &Certificate) -> u128 {
+    let prices = model.tasks.iter().zip(&certificate.tasks);
+    prices.map(|(task, of)| u128::from(task.count) * u128::from(of.price)).sum()
 }
 
 fn same_model(model: &Model, certificate: &Certificate) -> Result<(), Flaw> {

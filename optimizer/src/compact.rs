@@ -11,7 +11,7 @@ use traces::Trace;
 
 use crate::bound::Effort;
 use crate::budget::Budget;
-use crate::certificate::verify;
+use crate::certificate::{Flaw, verify};
 use crate::infeasible::{WorkloadDoesNotFit, blame, check_fits, of_greedy};
 use crate::interrupt;
 use crate::model::{Detail, Model};
@@ -28,26 +28,13 @@ use crate::trade;
 /// Maximum number of copies of a cell that a bound considers, as in compaction.
 const CLONES_MAX: usize = 64;
 
-/// The options of a compaction, with those of its rules that bounds and search support.
+/// The options and the rules of a compaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Setup<'a> {
-    pub(crate) options: &'a CompactOptions,
-    pub(crate) rules: CompactRules,
-}
-
-impl<'a> From<&'a CompactOptions> for Setup<'a> {
-    fn from(options: &'a CompactOptions) -> Self {
-        Self { options, rules: CompactRules::default() }
-    }
-}
-
-impl Setup<'_> {
-    /// Sets whether jobs larger than half the cell keep their hard rules.
-    #[must_use]
-    pub fn keep_constraints(mut self, keeps: bool) -> Self {
-        self.rules.keep_constraints = keeps;
-        self
-    }
+    /// The options.
+    pub options: &'a CompactOptions,
+    /// The rules, of which bounds and search support the [`FitRules`](fauxmaster::compact::FitRules).
+    pub rules: CompactRules,
 }
 
 /// Proves how many machines each trial of a compaction needs at least, and saves the certificates.
@@ -55,13 +42,13 @@ impl Setup<'_> {
 /// # Errors
 /// If the options are invalid, no number of copies of the cell is enough ([`WorkloadDoesNotFit`]), or the
 /// file cannot be written.
-pub fn bound<'a>(
+pub fn bound(
     trace: &Trace,
-    setup: impl Into<Setup<'a>>,
+    setup: Setup<'_>,
     effort: Effort,
     certificate: &Path,
 ) -> anyhow::Result<BoundReport> {
-    let setup @ Setup { options, rules } = setup.into();
+    let Setup { options, rules } = setup;
     user_files::check_output(certificate)?;
     let began = Instant::now();
     let compaction = Compaction::new(trace, options, rules)?;
@@ -77,12 +64,23 @@ pub fn bound<'a>(
 ///
 /// # Errors
 /// If a certificate is wrong or belongs to another workload; otherwise as in [`bound`].
-pub fn check<'a>(
+pub fn check(trace: &Trace, setup: Setup<'_>, certificate: &Path) -> anyhow::Result<BoundReport> {
+    check_exactly(trace, setup, certificate).or_else(|error| {
+        if !setup.rules.keep_constraints
+            || !matches!(error.downcast_ref(), Some(Flaw::OtherModel(_)))
+        {
+            return Err(error);
+        }
+        // A bound for softened rules, such as release 0.6 saved by default, also holds for the hard ones.
+        check_exactly(trace, Setup { rules: setup.rules.softened(), ..setup }, certificate)
+    })
+}
+
+fn check_exactly(
     trace: &Trace,
-    setup: impl Into<Setup<'a>>,
+    setup @ Setup { options, rules }: Setup<'_>,
     certificate: &Path,
 ) -> anyhow::Result<BoundReport> {
-    let setup @ Setup { options, rules } = setup.into();
     let began = Instant::now();
     let file = CertificateFile::read(certificate)?;
     let compaction = Compaction::new(trace, options, rules)?;
@@ -152,8 +150,12 @@ fn bounds_on(
     let orders: Vec<_> =
         (0..options.trials as u64).map(|trial| compaction.order(clones, trial)).collect();
     let by_trial = |proof: &Proof| -> Option<Vec<usize>> {
+        let mut verified = proof.verified.clone();
+        if let Some(demand) = compaction.pending_demand() {
+            verified.limit_pending(model, &proof.certificate, demand.resources());
+        }
         let needed = |order: &Vec<scheduler::Slot>| {
-            proof.verified.machines_needed(order.iter().map(|&slot| model.machine_shape(slot)))
+            verified.machines_needed(order.iter().map(|&slot| model.machine_shape(slot)))
         };
         orders.iter().map(needed).collect()
     };
@@ -194,6 +196,7 @@ fn report(
         clones,
         task_count: compaction.task_count(),
         pending_allowed: compaction.pending_allowed(),
+        pending_share: compaction.rules().pending_share,
         method: best_method(&methods),
         machines_lower_bound: bound,
         cell_fraction_lower_bound,
@@ -237,15 +240,15 @@ struct Trial {
 /// # Errors
 /// As in [`fauxmaster::compact()`], but [`WorkloadDoesNotFit`] if the workload does not fit; or if the
 /// certificates cannot be written.
-pub fn improve<'a>(
+pub fn improve(
     trace: &Trace,
-    setup: impl Into<Setup<'a>>,
+    setup: Setup<'_>,
     effort: Effort,
     budget: Budget,
     certificate: &Path,
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ImprovedReport> {
-    let setup @ Setup { options, rules } = setup.into();
+    let Setup { options, rules } = setup;
     let began = Instant::now();
     let (greedy, _) = fauxmaster::compact(trace, options, rules, &|_| {})
         .map_err(|error| of_greedy(trace, options, rules, error))?;
@@ -284,7 +287,8 @@ pub(crate) fn improve_greedy(
         &model,
         prices,
         &may_wait,
-    );
+    )
+    .leaving_at_most(compaction.pending_demand());
     let done = std::sync::atomic::AtomicUsize::new(0);
     let trials: Vec<Trial> = (0..options.trials)
         .into_par_iter()
@@ -297,6 +301,9 @@ pub(crate) fn improve_greedy(
             let mut meter = interrupt::meter(budget);
             let bound = proven.machines_lower_bound.by_trial[number];
             let found = shrink(&problem, &plan.end, &proofs, bound, &mut meter, &mut random);
+            let mut pending = compaction.tasks().to_vec();
+            pending.retain(|&task| found.end.placement(task).is_none());
+            assert!(compaction.may_stay(&pending), "the search left too much pending");
             let machines = found.end.machine_count();
             progress(done.fetch_add(1, std::sync::atomic::Ordering::Relaxed) + 1);
             let (steps, seconds) = (meter.steps(), meter.elapsed().as_secs_f64());
@@ -329,6 +336,7 @@ pub(crate) fn improve_greedy(
             .map(|(found, bound)| found <= bound.max(&1))
             .collect(),
         greedy_by_trial: greedy.machines_by_trial.clone(),
+        pending_share: rules.pending_share,
         compact: fauxmaster::report::CompactReport {
             machines_p90: nearest_rank(&sorted, 90),
             machines_median: nearest_rank(&sorted, 50),
@@ -373,16 +381,15 @@ pub struct Trades {
 ///
 /// # Errors
 /// As in [`improve`]; or if there is no budget, or some limit steps and others time.
-pub fn pareto<'a>(
+pub fn pareto(
     trace: &Trace,
-    setup: impl Into<Setup<'a>>,
+    setup: Setup<'_>,
     effort: Effort,
     budgets: &[Budget],
     trades: Trades,
     certificate: &Path,
     progress: &(dyn Fn(usize) + Sync),
 ) -> anyhow::Result<ParetoReport> {
-    let setup = setup.into();
     let options = setup.options;
     let kind = |budget: &Budget| matches!(budget, Budget::Time(_));
     ensure!(

@@ -440,10 +440,13 @@ pub fn check_fits(
     model: &Model,
 ) -> Result<(), WorkloadDoesNotFit> {
     let Err(hopeless) = fits_somewhere(compaction, model) else { return Ok(()) };
+    let allowed = match compaction.rules().pending_share {
+        Some(share) => format!("{share} of each resource's demand"),
+        None => model.pending_allowed.to_string(),
+    };
     let what = format!(
-        "{} tasks fit on no machine of the cell ({} may stay pending)",
-        hopeless.len(),
-        model.pending_allowed
+        "{} tasks fit on no machine of the cell ({allowed} may stay pending)",
+        hopeless.len()
     );
     Err(WorkloadDoesNotFit {
         what,
@@ -464,7 +467,7 @@ fn fits_somewhere(compaction: &Compaction<'_>, model: &Model) -> Fits {
         .filter(|(_, shape)| shape.is_some_and(|shape| hopeless[shape]))
         .map(|(&task, _)| task)
         .collect();
-    if left_over.len() as u64 <= model.pending_allowed { Ok(()) } else { Err(left_over) }
+    if compaction.may_stay(&left_over) { Ok(()) } else { Err(left_over) }
 }
 
 /// Returns a test whether each task fits on some machine of the cell, but for those that may stay pending.
@@ -493,7 +496,8 @@ pub(crate) fn of_greedy(
                 return Ok(());
             };
             let plan = compaction.plan(&compaction.order(clones, trial), trial);
-            if plan.is_complete { Ok(()) } else { Err(plan.pending) }
+            let fits = plan.is_complete && compaction.may_stay(&plan.pending);
+            if fits { Ok(()) } else { Err(plan.pending) }
         }
     };
     let blame = blame(trace, options, &each_task_fits(rules)).or_else(|| {
@@ -501,5 +505,5 @@ pub(crate) fn of_greedy(
             (0..options.trials as u64).find(|&trial| in_trial(trial)(trace, options).is_err())?;
         blame(trace, options, &in_trial(failing))
     });
-    WorkloadDoesNotFit { what: error.to_string(), blame }.into()
+    WorkloadDoesNotFit { what: rules.explain(error).to_string(), blame }.into()
 }

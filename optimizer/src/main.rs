@@ -11,7 +11,7 @@ use std::slice::from_ref;
 use anyhow::{Context, ensure};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use fauxmaster::args::{CompactShape, PackShape, share, up_to};
-use fauxmaster::compact::softened_job_count;
+use fauxmaster::compact::FitRules;
 use fauxmaster::interrupt;
 use fauxmaster::kube::config::policy_by_name;
 use fauxmaster::records::CsvFile;
@@ -30,7 +30,7 @@ use optimizer::serve::{ServeArgs, serve};
 use optimizer::{against, compact, pack, preempt, table};
 use scheduler::{Policy, QueueOrder};
 use serde::Serialize;
-use terminal::{complain, counted, json, note, say};
+use terminal::{complain, json, say};
 use traces::Trace;
 
 use crate::commands::cheapest::{AdviceArgs, run_cheapest};
@@ -54,7 +54,7 @@ struct Cli {
 enum Command {
     /// Prove a lower bound on the machines that a workload needs.
     ///
-    /// Example: optimizer bound --trace google-2011-t0 --pending-allowance 0 --trials 11 --seed 1
+    /// Example: optimizer bound --trace google-2011-t0
     Bound(BoundArgs),
     /// Check saved certificates and print the bounds that they prove.
     ///
@@ -66,7 +66,7 @@ enum Command {
     ///
     /// The policy packs the workload greedily, and a search then improves the packing.
     ///
-    /// Example: optimizer compact --policy borg-hybrid --pending-allowance 0 --budget 10s
+    /// Example: optimizer compact --policy borg-hybrid --budget 10s
     Compact(CompactArgs),
     /// Optimize the placement of task batches in a simulated busy cell.
     ///
@@ -85,7 +85,7 @@ enum Command {
     ///
     /// The result for each budget is compared with the greedy plan and with the proven lower bound.
     ///
-    /// Example: optimizer pareto --pending-allowance 0 --trials 3 --budgets 1s,5s,20s
+    /// Example: optimizer pareto --trials 3 --budgets 1s,5s,20s
     Pareto(ParetoArgs),
     /// Compare greedy and optimized preemption for arriving jobs.
     ///
@@ -264,34 +264,19 @@ struct VerifyArgs {
 struct WorkloadArgs {
     #[command(flatten)]
     shape: CompactShape,
-    /// Enforce hard constraints even for very large jobs.
-    ///
-    /// By default, as in the Borg paper, hard constraints become soft for a job whose task count exceeds half the
-    /// number of machines.
-    #[arg(long)]
-    keep_constraints: bool,
+    #[command(flatten)]
+    rules: FitRules,
 }
 
 impl WorkloadArgs {
-    /// Works on the trace, and says if the result is for softened rules.
+    /// Reads the trace and works on it.
     fn run<R>(
         &self,
         work: impl FnOnce(&Trace, Setup<'_>) -> anyhow::Result<R>,
     ) -> anyhow::Result<R> {
-        let options = self.shape.options(None)?;
-        let trace = self.shape.load(NAME, &options)?;
-        let result = work(&trace, Setup::from(&options).keep_constraints(self.keep_constraints))?;
-        if !self.keep_constraints
-            && !self.shape.trace.quiet
-            && let count @ 1.. = softened_job_count(&trace)
-        {
-            let jobs = format!("{} larger than half the cell", counted(count, "job"));
-            note(
-                NAME,
-                &format!("the rules of {jobs} were made soft; --keep-constraints keeps them"),
-            );
-        }
-        Ok(result)
+        let (options, FitRules(rules)) = (self.shape.options(None)?, self.rules);
+        rules.check(&options)?;
+        work(&self.shape.load(NAME, &options)?, Setup { options: &options, rules })
     }
 }
 
@@ -417,9 +402,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Bound(args) => run_bound(&args.verify, |trace, options, certificate| {
             compact::bound(trace, options, effort(args.rounds), certificate)
         }),
-        Command::Verify(args) => {
-            run_bound(&args, |trace, setup, file| compact::check(trace, setup, file))
-        }
+        Command::Verify(args) => run_bound(&args, compact::check),
         Command::Compact(args) => run_compact(&args),
         Command::Batch(args) => run_batch(&args),
         Command::Pack(args) => run_pack(&args),

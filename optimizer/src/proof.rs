@@ -45,7 +45,9 @@ pub(crate) fn model_with(
 
 /// Returns whether each of the compaction's tasks may stay pending, in the order of the tasks.
 fn may_wait(compaction: &Compaction<'_>) -> Vec<bool> {
-    let Some(picky) = compaction.picky() else { return vec![true; compaction.tasks().len()] };
+    let Some(picky) = compaction.picky() else {
+        return compaction.tasks().iter().map(|&task| compaction.may_stay(&[task])).collect();
+    };
     let all: std::collections::BTreeMap<TaskId, bool> =
         compaction.cell().tasks().map(|(id, _, _)| id).zip(picky.iter().copied()).collect();
     compaction.tasks().iter().map(|task| all[task]).collect()

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use fauxmaster::report::{ByResource, CompactReport, PackReport};
-use serde::Serialize;
+use fauxmaster::run::values::ShareArg;
+use serde::{Serialize, Serializer};
 
 use crate::placements::Placements;
 use crate::shrink::{HeldCount, Waypoint};
@@ -19,8 +20,11 @@ pub struct BoundReport {
     pub clones: usize,
     /// Number of tasks, allocs not counted.
     pub task_count: usize,
-    /// Number of these tasks that may stay pending.
+    /// Maximum number of these tasks that may stay pending.
     pub pending_allowed: usize,
+    /// Share of each resource's demand that may stay pending; `None` if only the number of tasks is limited.
+    #[serde(serialize_with = "as_fraction")]
+    pub pending_share: Option<ShareArg>,
     /// The best bound of each trial.
     pub machines_lower_bound: MachinesLowerBound,
     /// The median bound divided by the number of the cell's machines, each counted once.
@@ -35,6 +39,10 @@ pub struct BoundReport {
     pub certificate: String,
     /// Error messages of methods that failed.
     pub failures: Vec<String>,
+}
+
+fn as_fraction<S: Serializer>(share: &Option<ShareArg>, to: S) -> Result<S::Ok, S::Error> {
+    share.map(ShareArg::value).serialize(to)
 }
 
 /// A bound for each trial.
@@ -63,6 +71,9 @@ pub struct ImprovedReport {
     /// Figures as in [`CompactReport`], for the improved packings; `lower_bound` is the proven one.
     #[serde(flatten)]
     pub compact: CompactReport,
+    /// As in [`BoundReport`].
+    #[serde(serialize_with = "as_fraction")]
+    pub pending_share: Option<ShareArg>,
     /// Machines that greedy needed in each trial.
     pub greedy_by_trial: Vec<usize>,
     /// Whether each trial meets its lower bound.

@@ -1,6 +1,7 @@
 //! Formats reports for people: tables, and below them facts, each with its label.
 
 use fauxmaster::report::CompactReport;
+use fauxmaster::run::values::ShareArg;
 use terminal::{Table, counted, grouped, percent, table};
 
 pub use crate::cheapest::text::of_cheapest;
@@ -44,15 +45,27 @@ pub fn of_bound(report: &BoundReport) -> String {
             "machines",
             format!("at least {machines}, {} of the cell (median of {trials})", percent(*share)),
         ),
-        ("tasks", tasks(report.task_count, report.accounting, report.pending_allowed)),
+        (
+            "tasks",
+            tasks(
+                report.task_count,
+                report.accounting,
+                report.pending_allowed,
+                report.pending_share,
+            ),
+        ),
         ("drawn from", drawn(report.clones, report.seed)),
         ("certificates", format!("{}; every bound was verified", report.certificate)),
     ];
     draw(&methods, &facts)
 }
 
-fn tasks(count: usize, accounting: &str, allowed: usize) -> String {
-    format!("{}, by {accounting}; {} may stay pending", grouped(count), grouped(allowed))
+fn tasks(count: usize, accounting: &str, allowed: usize, share: Option<ShareArg>) -> String {
+    let pending = match share {
+        Some(share) => format!("{share} of each resource's demand"),
+        None => grouped(allowed),
+    };
+    format!("{}, by {accounting}; {pending} may stay pending", grouped(count))
 }
 
 fn drawn(clones: usize, seed: u64) -> String {
@@ -99,7 +112,15 @@ fn of_search(report: &ImprovedReport) -> [Fact<'static>; 6] {
     let compact = &report.compact;
     [
         ("policy", compact.policy.clone()),
-        ("tasks", tasks(compact.task_count, compact.accounting, compact.pending_allowed)),
+        (
+            "tasks",
+            tasks(
+                compact.task_count,
+                compact.accounting,
+                compact.pending_allowed,
+                report.pending_share,
+            ),
+        ),
         ("not moved", held(report.held)),
         ("drawn from", drawn(compact.clones, compact.seed)),
         ("seconds", format!("{:.1}", compact.seconds)),

@@ -1,6 +1,12 @@
 title: "Figure 10: no reclamation"
 run: compact
-options: { trace: google-2011-t0, policy: borg-hybrid, trials: 1, queue: round-robin }
+options:
+  trace: google-2011-t0
+  policy: borg-hybrid
+  queue: round-robin
+  trials: 1
+  pending-allowance: 0.002
+  keep-constraints: false
 vary:
   # The usage of 677 tasks of the trace, and about the mean and the median reservation in the paper's figure 11.
   reservation: ["cpu=0.27,ram=0.79", "cpu=0.75,ram=0.73", "cpu=0.85,ram=0.88"]

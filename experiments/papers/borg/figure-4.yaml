@@ -7,6 +7,8 @@ options:
   accounting: reclaimed
   usage-ratio: cpu=0.27,ram=0.79
   trials: 1
+  pending-allowance: 0.002
+  keep-constraints: false
 seeds: 11
 quick: { options: { trace: "part:1000:google-2011-t0" }, seeds: 3 }
 figures:

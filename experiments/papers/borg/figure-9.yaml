@@ -7,6 +7,8 @@ options:
   accounting: reclaimed
   usage-ratio: cpu=0.27,ram=0.79
   trials: 1
+  pending-allowance: 0.002
+  keep-constraints: false
 vary:
   transform: [none, buckets=lower, buckets=upper]
 seeds: 11

@@ -1,32 +1,35 @@
-//! The options of a compaction that go beyond the paper's method.
+//! The method of a compaction, and its defaults for the command line, studies, Python and the optimizer.
 
 use cell::{Cell, JobId, JobKind, TaskId};
-use clap::ValueEnum;
-use clap::builder::PossibleValue;
+use clap::builder::{ArgPredicate, PossibleValue};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use scheduler::{Slot, Snapshot};
 use traces::Trace;
 use warnings::problem;
 
-use super::{CompactError, CompactOptions};
-use crate::bound::amounts;
+use super::{CompactError, CompactOptions, PENDING_ALLOWANCE};
 use crate::operations::Operations;
 use crate::run::values::ShareArg;
 
-/// Where a compaction departs from the paper's method; by default nowhere.
-#[derive(clap::Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The share of each resource's demand that may stay pending, unless an option says otherwise.
+const PENDING_SHARE: &str = "0.2%";
+
+/// The method of a compaction. [`CompactRules::PAPER`] is that of the Borg paper.
+#[derive(Args, Clone, Copy, Debug, PartialEq, Eq)]
 #[command(about = None, long_about = None)]
 pub struct CompactRules {
     /// Fraction of each resource's demand that may stay pending.
     ///
-    /// For example, 0.2%. This option replaces --pending-allowance, which counts tasks and therefore rewards a policy
-    /// for leaving the largest tasks pending.
-    #[arg(long, value_name = "SHARE")]
+    /// Of the tasks that request no resources, the same fraction may stay pending.
+    #[arg(long, value_name = "SHARE", default_value = PENDING_SHARE)]
+    #[arg(default_value_if("pending_allowance", ArgPredicate::IsPresent, None))]
     pub pending_share: Option<ShareArg>,
     /// Enforce hard constraints even for very large jobs.
     ///
-    /// By default, as in the Borg paper, hard constraints become soft for a job whose task count exceeds half the
-    /// number of machines.
-    #[arg(long)]
+    /// With --keep-constraints=false, as in the Borg paper, hard constraints become soft for a job whose task count
+    /// exceeds half the number of machines.
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
     pub keep_constraints: bool,
     /// How to choose the machines that stay in the cell.
     #[arg(long, value_enum, default_value_t)]
@@ -70,19 +73,76 @@ pub enum MachineOrder {
     LargestFirst,
 }
 
+impl Default for CompactRules {
+    fn default() -> Self {
+        let share = PENDING_SHARE.parse().expect("the constant is a share");
+        Self { pending_share: Some(share), keep_constraints: true, ..Self::PAPER }
+    }
+}
+
+/// Rules of which only `--pending-share` and `--keep-constraints` are options, for a program that supports no others.
+#[derive(Clone, Copy, Debug)]
+pub struct FitRules(pub CompactRules);
+
+impl Args for FitRules {
+    fn augment_args(command: Command) -> Command {
+        let all = CompactRules::augment_args(Command::new("rules"));
+        let is_offered =
+            |arg: &&Arg| matches!(arg.get_id().as_str(), "pending_share" | "keep_constraints");
+        command.args(all.get_arguments().filter(is_offered))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for FitRules {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self(CompactRules {
+            pending_share: matches.get_one("pending_share").copied(),
+            keep_constraints: matches.get_flag("keep_constraints"),
+            ..CompactRules::default()
+        }))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
 impl CompactRules {
-    /// Returns a report as JSON has it, with the rules that are not the paper's.
+    /// The method of the Borg paper: [a share of the tasks](CompactOptions::pending_allowance) may stay pending, and the
+    /// rules of large jobs are soft.
+    pub const PAPER: Self = Self {
+        pending_share: None,
+        keep_constraints: false,
+        machine_order: MachineOrder::Random,
+        spread: false,
+        spread_services: false,
+        racks: None,
+        taint_gpu_nodes: false,
+        whole_gpus: false,
+        censors: false,
+    };
+
+    /// Returns the same rules with the hard constraints of large jobs made soft.
+    #[must_use]
+    pub const fn softened(self) -> Self {
+        Self { keep_constraints: false, ..self }
+    }
+
+    /// Returns a report as JSON has it, with the rules.
     ///
     /// # Errors
     /// If the report is no JSON.
     pub fn beside(self, report: &impl serde::Serialize) -> serde_json::Result<serde_json::Value> {
         let mut all = serde_json::to_value(report)?;
-        if self != Self::default() {
-            all["pending_share"] = self.pending_share.map(ShareArg::value).into();
-            all["keep_constraints"] = self.keep_constraints.into();
-            all["machine_order"] =
-                self.machine_order.to_possible_value().as_ref().map(PossibleValue::get_name).into();
-        }
+        all["pending_share"] = self.pending_share.map(ShareArg::value).into();
+        all["keep_constraints"] = self.keep_constraints.into();
+        all["machine_order"] =
+            self.machine_order.to_possible_value().as_ref().map(PossibleValue::get_name).into();
         if self.changes_cell() {
             all["spread"] = self.spread.into();
             all["spread_services"] = self.spread_services.into();
@@ -100,6 +160,18 @@ impl CompactRules {
 
     pub(super) fn changes_cell(self) -> bool {
         self.spread || self.operations().changes_cell()
+    }
+
+    /// Refuses two measures of what may stay pending.
+    ///
+    /// # Errors
+    /// If both are given.
+    pub fn check(self, options: &CompactOptions) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            self.pending_share.is_none() || options.pending_allowance == PENDING_ALLOWANCE,
+            problem!(Conflict, "{--pending-share} takes the place of {--pending-allowance}")
+        );
+        Ok(())
     }
 
     /// Refuses the rules that a trace or a policy cannot honour.
@@ -152,27 +224,6 @@ impl CompactRules {
     pub(super) fn repeats_order(self) -> bool {
         self.pending_share.is_some() || self.machine_order != MachineOrder::Random
     }
-}
-
-/// Sums up the limits of tasks: CPU, RAM, disk and GPU.
-pub(super) fn demand(cell: &Cell, tasks: &[TaskId]) -> [u128; 4] {
-    let limits = tasks.iter().map(|&task| amounts(cell.task(task).limit));
-    limits.fold([0; 4], |sum, own| std::array::from_fn(|at| sum[at] + u128::from(own[at])))
-}
-
-/// Returns the most tasks whose limits can be within an allowance.
-pub(super) fn most_within(cell: &Cell, tasks: &[TaskId], allowed: [u128; 4]) -> usize {
-    let most = |at: usize| {
-        let mut all: Vec<u64> =
-            tasks.iter().map(|&task| amounts(cell.task(task).limit)[at]).collect();
-        all.sort_unstable();
-        let sums = all.into_iter().scan(0, |sum, own| {
-            *sum += u128::from(own);
-            Some(*sum)
-        });
-        sums.take_while(|&sum| sum <= allowed[at]).count()
-    };
-    (0..4).map(most).min().unwrap_or(0)
 }
 
 /// Sorts machines by the shares of a demand that they cover.

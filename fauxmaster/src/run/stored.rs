@@ -51,6 +51,9 @@ impl Edition {
             "queue" if is_replay => arg.value_parser(ValueParser::string()),
             "queue" => arg.value_parser(as_stored::<QueueName>).default_value(OWN_ORDER),
             "policy" if !is_replay => arg.default_value(self.policy()),
+            "pending_allowance" => arg.default_value("0.002"),
+            "pending_share" => arg.default_value(None),
+            "keep_constraints" => arg.default_value("false"),
             "power_model" => arg.value_parser(as_stored::<PowerModelName>),
             _ => arg,
         })

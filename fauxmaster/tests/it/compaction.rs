@@ -1,6 +1,8 @@
 //! Tests cell compaction (Borg §5.1) on small cells with known answers.
 
+use fauxmaster::measure::{Command, Setup};
 use fauxmaster::report::CompactReport;
+use fauxmaster::run::Edition;
 use fauxmaster::{CompactError, CompactOptions, CompactRules, PackOptions, compact, pack};
 use proptest::prelude::{ProptestConfig, any, prop_assert, prop_assert_eq, proptest};
 use scheduler::{Policy, Slot, policies};
@@ -19,7 +21,7 @@ fn reports(trace: &Trace, allowance: f64) -> Vec<CompactReport> {
 }
 
 fn report(trace: &Trace, options: &CompactOptions) -> CompactReport {
-    let (report, _) = compact(trace, options, CompactRules::default(), &|_| ()).unwrap();
+    let (report, _) = compact(trace, options, CompactRules::PAPER, &|_| ()).unwrap();
     CompactReport { seconds: 0.0, ..report }
 }
 
@@ -111,9 +113,46 @@ fn jobs_larger_than_half_the_cell_get_soft_constraints() {
     // For a job of half the cell the constraint stays hard, and no number of copies helps.
     let hard = trace(&[machines(10)], &[with(job("j", 5, 1), nowhere)]);
     assert!(
-        compact(&hard, &options(policies().remove(0), 0.0), CompactRules::default(), &|_| ())
-            .is_err()
+        compact(&hard, &options(policies().remove(0), 0.0), CompactRules::PAPER, &|_| ()).is_err()
     );
+}
+
+/// Returns the machines that best fit needs by the default rules, and by the paper's.
+fn by_default_and_in_the_paper(machines: Value, jobs: &[Value]) -> [usize; 2] {
+    let trace = trace(&[machines], jobs);
+    let options = options(Policy::by_name("best-fit").unwrap(), 0.002);
+    [CompactRules::default(), CompactRules::PAPER]
+        .map(|rules| compact(&trace, &options, rules, &|_| ()).unwrap().0.machines_p90)
+}
+
+#[test]
+fn by_default_large_tasks_are_placed_and_hard_rules_stay_hard() {
+    let small = with(job("small", 499, 0), json!({"limit": {"cpu": "1m"}}));
+    assert_eq!(by_default_and_in_the_paper(machines(5), &[small, job("large", 1, 4)]), [2, 1]);
+    let replicas = with(job("db", 4, 1), json!({"different_machines": true}));
+    assert_eq!(by_default_and_in_the_paper(machines(5), &[replicas]), [4, 1]);
+    // One of 501 equal tasks is within 0.2 % of the demand.
+    assert_eq!(by_default_and_in_the_paper(machines(130), &[job("j", 501, 1)]), [125, 125]);
+}
+
+#[test]
+fn tasks_that_request_nothing_have_a_share_of_their_own() {
+    let replicas = with(job("db", 3, 0), json!({"different_machines": true}));
+    assert_eq!(by_default_and_in_the_paper(machines(9), &[replicas, job("j", 1, 1)]), [3, 3]);
+}
+
+#[test]
+fn a_study_records_the_defaults_of_its_edition() {
+    let recorded = |edition, arguments: &[&str]| {
+        let matches = Command::Compact.parser_of(edition).try_get_matches_from(arguments).unwrap();
+        let mut all = Setup::new(Command::Compact, &matches, false, edition).unwrap().settings();
+        all.retain(|it| it.starts_with("--pending") || it.starts_with("--keep"));
+        all.sort();
+        all.join(" ")
+    };
+    assert_eq!(recorded(Edition::Current, &[]), "--keep-constraints=true --pending-share=0.2%");
+    assert_eq!(recorded(Edition::Current, &["--pending-allowance=0"]), "--keep-constraints=true");
+    assert_eq!(recorded(Edition::V0_6, &[]), "--pending-allowance=0.002");
 }
 
 #[test]
@@ -128,7 +167,7 @@ fn a_task_that_fits_no_machine_is_told() {
     for policy in policies() {
         let check = |clones, expected| {
             let options = CompactOptions { clones, ..options(policy.clone(), 0.0) };
-            match compact(&trace, &options, CompactRules::default(), &|_| ()).unwrap_err() {
+            match compact(&trace, &options, CompactRules::PAPER, &|_| ()).unwrap_err() {
                 CompactError::DoesNotFit { clones, pending, allowed, .. } => {
                     assert_eq!((clones, pending, allowed), expected);
                 }
@@ -147,17 +186,14 @@ fn options_that_make_no_sense_are_refused() {
     let check = |change: &dyn Fn(&mut CompactOptions), expected: CompactError| {
         let mut options = options(policies().remove(0), 0.0);
         change(&mut options);
-        assert_eq!(
-            compact(&trace, &options, CompactRules::default(), &|_| ()).unwrap_err(),
-            expected
-        );
+        assert_eq!(compact(&trace, &options, CompactRules::PAPER, &|_| ()).unwrap_err(), expected);
     };
     check(&|options| options.trials = 0, CompactError::Nothing);
     check(&|options| options.pending_allowance = 1.0, CompactError::Allowance(1.0));
     check(&|options| options.pending_allowance = -0.1, CompactError::Allowance(-0.1));
     let nan = CompactOptions { pending_allowance: f64::NAN, ..options(policies().remove(0), 0.0) };
     assert!(matches!(
-        compact(&trace, &nan, CompactRules::default(), &|_| ()),
+        compact(&trace, &nan, CompactRules::PAPER, &|_| ()),
         Err(CompactError::Allowance(_))
     ));
 }
@@ -199,7 +235,7 @@ fn the_report_is_the_same_on_any_number_of_threads() {
 fn progress_is_told_once_a_trial() {
     let told = std::sync::Mutex::new(Vec::new());
     let options = options(policies().remove(0), 0.0);
-    compact(&mixed(), &options, CompactRules::default(), &|done| told.lock().unwrap().push(done))
+    compact(&mixed(), &options, CompactRules::PAPER, &|done| told.lock().unwrap().push(done))
         .unwrap();
     let mut told = told.into_inner().unwrap();
     told.sort_unstable();

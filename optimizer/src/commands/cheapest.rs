@@ -5,10 +5,10 @@ use std::slice::from_ref;
 
 use anyhow::ensure;
 use cell::Cell;
-use fauxmaster::CompactOptions;
 use fauxmaster::kube::headroom::NEEDS_ZONES;
 use fauxmaster::kube::move_limits::count_csi_nodes_as_read;
 use fauxmaster::kube::trial::ClusterSchedulerArgs;
+use fauxmaster::{CompactOptions, CompactRules};
 use optimizer::budget::Budget;
 use optimizer::cheapest::Market;
 use optimizer::cheapest::advice::{AdviceOptions, Headroom};
@@ -71,8 +71,13 @@ pub(crate) fn run_cheapest(
         .table_options(traces::ReadOptions { lenient: shape.trace.lenient });
     let catalogue = Catalogue::read(catalogue, &reading)?;
     ensure!(
-        [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&shape.pending_allowance),
+        shape.pending_allowance.is_none_or(|it| [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&it)),
         "--pending-allowance does not go with --catalogue, which places every task"
+    );
+    let share = args.workload.rules.0.pending_share;
+    ensure!(
+        share == CompactRules::default().pending_share || share.is_none_or(|it| it.value() == 0.0),
+        "--pending-share does not go with --catalogue, which places every task"
     );
     catalogue.doctor.lines(|_| !shape.trace.quiet).iter().for_each(|it| note(NAME, it));
     if catalogue.types[0].machine.terms().price.is_none() {

@@ -16,13 +16,14 @@ mod refill;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use rand::Rng;
-use rand::seq::{IndexedMutRandom, IteratorRandom};
+use rand::seq::IteratorRandom;
+use rand::{Rng, RngExt};
 use scheduler::Snapshot;
 use serde::Serialize;
 
 use self::board::{Board, fits};
 use self::exchange::Exchanges;
+use self::problem::Allowance;
 pub use self::problem::{Held, HeldCount, Problem};
 use self::refill::Refills;
 use crate::bound::has_few_fillings;
@@ -87,11 +88,12 @@ pub fn shrink<'c>(
         return Shrunk { end: greedy.clone(), path: Vec::new(), failures: Vec::new() };
     }
     let mut board = Board::new(problem, greedy);
-    let aside = set_aside(&mut board, greedy, least);
+    let allowance = problem.allowance(greedy);
+    let aside = set_aside(&mut board, allowance, least);
     quick::fewest_bins(&mut board, least, meter);
     let mut search = Search::new(board);
     search.solver = (last_held.is_none() && has_few_fillings(problem.model)).then_some(proofs);
-    (search.untried_bound, search.aside) = (Some(least), aside);
+    (search.untried_bound, search.aside, search.allowance) = (Some(least), aside, allowance);
     let (mut best, mut path) = (None, Vec::new());
     loop {
         let machines = search.board.bins.len();
@@ -146,17 +148,9 @@ pub(crate) fn fill<'c>(
 
 /// Takes the tasks that may stay pending off the board, as many as are allowed: first those that fit on none of the first
 /// `least` machines or that greedy left out despite room, then the most expensive.
-fn set_aside(board: &mut Board<'_, '_>, greedy: &Snapshot<'_>, least: usize) -> Vec<usize> {
+fn set_aside(board: &mut Board<'_, '_>, mut allowance: Allowance, least: usize) -> Vec<usize> {
     let problem = board.problem;
-    let held_pending = problem
-        .tasks
-        .iter()
-        .filter(|&&it| !problem.is_movable(it) && greedy.placement(it).is_none())
-        .count();
-    let allowed = usize::try_from(problem.model.pending_allowed)
-        .unwrap_or(usize::MAX)
-        .saturating_sub(held_pending);
-    if allowed == 0 {
+    if allowance.count == 0 {
         return Vec::new();
     }
     let is_hard = |&index: &usize| {
@@ -176,7 +170,13 @@ fn set_aside(board: &mut Board<'_, '_>, greedy: &Snapshot<'_>, least: usize) -> 
             board.shares(*item).sum::<f64>().to_bits(),
         ))
     });
-    let aside: BTreeSet<usize> = candidates.into_iter().take(allowed).collect();
+    let mut aside = BTreeSet::new();
+    for item in candidates {
+        if let Some(left) = allowance.without(problem, &[item]) {
+            allowance = left;
+            aside.insert(item);
+        }
+    }
     board.waiting.retain(|item| !aside.contains(item));
     for row in 0..board.bins.len() {
         while let Some(&item) = board.bins[row].items.iter().find(|it| aside.contains(it)) {
@@ -211,6 +211,8 @@ struct Search<'a, 'c> {
     untried_bound: Option<usize>,
     /// The items that stay pending.
     aside: Vec<usize>,
+    /// What these items may be together.
+    allowance: Allowance,
     failures: Vec<String>,
 }
 
@@ -230,6 +232,7 @@ impl<'a, 'c> Search<'a, 'c> {
             solver: None,
             untried_bound: None,
             aside: Vec::new(),
+            allowance: Allowance::default(),
             failures: Vec::new(),
         }
     }
@@ -279,10 +282,14 @@ impl<'a, 'c> Search<'a, 'c> {
     /// Searches while waiting items take turns with those that stay pending: the dearest are not always the hardest.
     fn vary_pending(&mut self, steps: u64, meter: &mut Meter, random: &mut impl Rng) -> Outcome {
         for _ in 0..steps / PENDING_FOR {
-            let may_wait = self.board.problem.may_wait;
-            let waiting = self.board.waiting.iter_mut().filter(|it| may_wait[**it]);
-            if let Some((one, other)) = waiting.choose(random).zip(self.aside.choose_mut(random)) {
-                std::mem::swap(one, other);
+            let problem = self.board.problem;
+            let waiting = self.board.waiting.iter_mut().filter(|it| problem.may_wait[**it]);
+            let (item, at) = (waiting.choose(random), random.random_range(..self.aside.len()));
+            if let Some(item) = item {
+                std::mem::swap(item, &mut self.aside[at]);
+                if self.allowance.without(problem, &self.aside).is_none() {
+                    std::mem::swap(item, &mut self.aside[at]);
+                }
             }
             match self.run(Method::Exchange, PENDING_FOR, meter, random) {
                 Outcome::Incomplete => {}

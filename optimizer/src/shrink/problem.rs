@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cell::{Cell, JobKind, TaskId};
+use fauxmaster::compact::Demand;
 use scheduler::{Accounting, Draft, Slot, Snapshot};
 use serde::Serialize;
 
@@ -45,6 +46,25 @@ pub struct HeldCount {
     pub kubernetes: usize,
 }
 
+/// What the search may leave pending.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Allowance {
+    pub count: usize,
+    demand: Option<Demand>,
+}
+
+impl Allowance {
+    /// Returns what is left if these items stay pending; `None` if they may not.
+    pub(super) fn without(self, problem: &Problem<'_, '_>, items: &[usize]) -> Option<Self> {
+        let tasks = items.iter().map(|&item| problem.tasks[item]);
+        let demand = match self.demand {
+            Some(demand) => Some(demand.without(problem.cell, tasks)?),
+            None => None,
+        };
+        Some(Self { count: self.count.checked_sub(items.len())?, demand })
+    }
+}
+
 /// The workload in the form that the search needs.
 #[derive(Debug)]
 pub struct Problem<'a, 'c> {
@@ -60,6 +80,8 @@ pub struct Problem<'a, 'c> {
     pub prices: &'a Certificate,
     /// Whether each task may stay pending, parallel to `tasks`.
     pub may_wait: &'a [bool],
+    /// The demand that may stay pending, if it is limited.
+    pending_demand: Option<Demand>,
     pub(super) worth: Worth<'a, 'c>,
     pub(super) index: BTreeMap<TaskId, usize>,
 }
@@ -77,7 +99,34 @@ impl<'a, 'c> Problem<'a, 'c> {
         may_wait: &'a [bool],
     ) -> Self {
         let index = tasks.iter().copied().zip(0..).collect();
-        Self { cell, tasks, accounting, model, prices, may_wait, worth: Worth::Price, index }
+        Self {
+            cell,
+            tasks,
+            accounting,
+            model,
+            prices,
+            may_wait,
+            pending_demand: None,
+            worth: Worth::Price,
+            index,
+        }
+    }
+
+    /// Limits the demand of the tasks that stay pending, beside their number in the model.
+    #[must_use]
+    pub fn leaving_at_most(self, pending_demand: Option<Demand>) -> Self {
+        Self { pending_demand, ..self }
+    }
+
+    /// Returns what may stay pending beside the tasks that greedy has left out and no refill may move.
+    pub(super) fn allowance(&self, greedy: &Snapshot<'_>) -> Allowance {
+        let mut held = self.tasks.to_vec();
+        held.retain(|&it| greedy.placement(it).is_none() && !self.is_movable(it));
+        let count = usize::try_from(self.model.pending_allowed).unwrap_or(usize::MAX);
+        let left = |demand: Demand| {
+            demand.without(self.cell, held.iter().copied()).expect("greedy keeps the limit")
+        };
+        Allowance { count: count.saturating_sub(held.len()), demand: self.pending_demand.map(left) }
     }
 
     /// Compares waiting tasks by their worth in the objective instead of by price.

@@ -3,7 +3,7 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::program::json;
 
@@ -63,26 +63,59 @@ fn each_is_solved() {
     }
 }
 
+/// Checks that each command finds or proves the number of machines that belongs to some options.
+fn check_needs(machines: &Value, jobs: &[Value], expected: &[(&str, usize)]) {
+    let folder = tempfile::tempdir().unwrap();
+    let cell = json!({"version": 1, "machines": [machines], "jobs": jobs});
+    std::fs::write(folder.path().join("cell.json"), cell.to_string()).unwrap();
+    for (options, count) in expected {
+        for (verb, key) in [
+            ("fauxmaster compact", "/machines_median"),
+            ("optimizer bound", "/machines_lower_bound/median"),
+            ("optimizer verify", "/machines_lower_bound/median"),
+            ("optimizer compact --budget 99steps", "/machines_median"),
+            ("optimizer compact --budget 0 --against best-fit", "/against/0/machines_median"),
+            ("optimizer pareto --budgets 99steps --trade none", "/points/1/machines_median"),
+        ] {
+            let line = format!("{verb} --trace cell:cell.json --trials 1 --json{options}");
+            let said = command(&line).current_dir(&folder).output().unwrap();
+            assert_eq!(json(&said).pointer(key), Some(&json!(count)), "{line}");
+        }
+    }
+}
+
 #[test]
-fn the_limit_of_a_job_larger_than_half_the_cell_is_kept_or_said_to_be_soft() {
+fn the_limit_of_a_job_larger_than_half_the_cell_is_soft_only_on_request() {
+    let job = json!({"name": "j", "user": "u", "priority": 0, "count": 5, "limit": {"cpu": 1}, "different_machines": true});
+    let machines = json!({"name": "m", "count": 6, "cpu": 4, "ram": "8GiB"});
+    let expected = [("", 5), (" --keep-constraints", 5), (" --keep-constraints=false", 2)];
+    check_needs(&machines, &[job], &expected);
+}
+
+#[test]
+fn a_share_of_the_demand_stays_pending_unless_tasks_are_counted() {
+    let job = |name: &str, priority: u8, count: u16, cpu: &str| json!({"name": name, "user": "u", "priority": priority, "count": count, "limit": {"cpu": cpu}});
+    let machines = json!({"name": "m", "count": 6, "cpu": 10, "ram": "8GiB"});
+    // Of 20.03 cores, three small tasks are within 0.2 %.
+    let jobs = [job("large", 100, 1, "10"), job("small", 0, 1003, "10m")];
+    check_needs(&machines, &jobs, &[("", 2), (" --pending-share 0", 3)]);
+    let jobs = [job("large", 0, 1, "10"), job("small", 100, 500, "10m")];
+    check_needs(&machines, &jobs, &[("", 2), (" --pending-allowance 0.2%", 1)]);
+    // A tenth of the demand is many tiny tasks, but only one of the others.
+    let jobs = [job("tiny", 100, 100, "1m"), job("middle", 0, 15, "2")];
+    check_needs(&machines, &jobs, &[(" --pending-share 10%", 3)]);
+}
+
+#[test]
+fn a_certificate_for_softened_rules_holds_for_the_hard_ones() {
     let folder = tempfile::tempdir().unwrap();
     let job = json!({"name": "j", "user": "u", "priority": 0, "count": 5, "limit": {"cpu": 1}, "different_machines": true});
-    let cell = json!({"version": 1, "machines": [{"name": "m", "count": 6, "cpu": 4, "ram": "8GiB"}], "jobs": [job]});
+    let cell = json!({"version": 1, "machines": [{"name": "m", "count": 6, "cpu": 4, "ram": 8}], "jobs": [job]});
     std::fs::write(folder.path().join("cell.json"), cell.to_string()).unwrap();
-    for (option, machines) in [("", 2), (" --keep-constraints", 5)] {
-        for (verb, key) in [
-            ("bound", "/machines_lower_bound/median"),
-            ("verify", "/machines_lower_bound/median"),
-            ("compact --budget 99steps", "/machines_median"),
-            ("compact --budget 0 --against best-fit", "/against/0/machines_median"),
-            ("pareto --budgets 99steps --trade none", "/points/1/machines_median"),
-        ] {
-            let line = format!("optimizer {verb} --trace cell:cell.json --json{option}");
-            let said = command(&line).current_dir(&folder).output().unwrap();
-            assert_eq!(json(&said).pointer(key), Some(&json!(machines)), "{line}");
-            let is_told = String::from_utf8_lossy(&said.stderr).contains("1 job larger than half");
-            assert_eq!(is_told, option.is_empty(), "{line}");
-        }
+    for verb in ["bound --keep-constraints=false", "verify"] {
+        let mut command = command(&format!("optimizer {verb} --trace cell:cell.json --json"));
+        let report = json(&command.current_dir(&folder).output().unwrap());
+        assert_eq!(report["machines_lower_bound"]["median"], 2, "{verb}");
     }
 }
 
@@ -127,7 +160,7 @@ fn repack_lets_a_daemon_go_with_its_node_and_names_the_rules_of_a_cluster() {
         .unwrap();
         let mut command =
             command("optimizer repack --manifests all.json --max-moves 9 --budget 4steps --json");
-        let report: serde_json::Value =
+        let report: Value =
             serde_json::from_slice(&command.current_dir(&folder).output().unwrap().stdout).unwrap();
         assert_eq!(
             json!([

@@ -5,7 +5,7 @@ use cell::{Cell, JobId, TaskId};
 use fauxmaster::{CompactOptions, CompactRules, Compaction};
 use optimizer::bound::{Effort, transport};
 use optimizer::budget::Budget;
-use optimizer::compact;
+use optimizer::compact::{self, Setup};
 use optimizer::infeasible::{Blame, Group, WorkloadDoesNotFit, rules_out};
 use optimizer::proof::model_of;
 use scheduler::{Accounting, Policy, Slot, Snapshot, UsageRatio};
@@ -141,8 +141,9 @@ fn blamed(trace: &Trace, options: &CompactOptions) -> (Blame, Option<Blame>) {
         assert_eq!(error.to_string().lines().count(), 1);
         error.blame.unwrap()
     };
-    let greedy = compact::improve(trace, options, effort, Budget::ZERO, &file, &|_| {});
-    let bound = compact::bound(trace, options, effort, &file);
+    let setup = Setup { options, rules: CompactRules::PAPER };
+    let greedy = compact::improve(trace, setup, effort, Budget::ZERO, &file, &|_| {});
+    let bound = compact::bound(trace, setup, effort, &file);
     (of(greedy.unwrap_err()), bound.err().map(of))
 }
 
@@ -236,7 +237,7 @@ fn an_lp_without_a_solution_names_the_blocking_constraints() {
     ];
     let trace = trace(&machines, &[], &[job("j", 2, json!({"limit": {"cpu": 3}}))]);
     let options = options(Accounting::Limits, 0.0);
-    let compaction = Compaction::new(&trace, &options, CompactRules::default()).unwrap();
+    let compaction = Compaction::new(&trace, &options, CompactRules::PAPER).unwrap();
     let (model, _) = model_of(&compaction, &options);
     let count_of = |of: &dyn Fn(u64) -> bool| -> Vec<u64> {
         model.machines.iter().map(|m| if of(m.capacity[0]) { m.count } else { 0 }).collect()

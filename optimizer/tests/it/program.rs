@@ -41,6 +41,7 @@ fn bad_input_is_refused_in_one_line() {
     check_refused(&["compact", "--budget", "10"], "is not a budget");
     check_refused(&["pareto", "--budgets", "1s,200steps", "--trials", "1"], "cannot mix");
     check_refused(&["bound", "--pending-allowance", "1.5"], "at least 0 and below 1");
+    check_refused(&["bound", "--pending-allowance=0", "--pending-share=1%"], "takes the place");
     check_refused(&["bound", "--trace", "nowhere"], "nowhere");
     check_refused(&["compact", "--against", "best-fit,worst"], "worst");
     let repack = ["repack", "--trace", &examples(), "--quiet", "--max-moves", "5"];

@@ -113,10 +113,18 @@ pub(crate) fn running() -> impl Strategy<Value = Trace> {
 /// Returns the smallest number of machines, taken in this order, that holds all but `allowed` of
 /// the tasks, by trying every assignment; `None` if all machines are too few.
 pub(crate) fn fewest(cell: &Cell, order: &[Slot], allowed: usize) -> Option<usize> {
+    fewest_leaving(cell, order, &|pending| pending.len() <= allowed)
+}
+
+/// Whether these tasks may stay pending together.
+type MayStay<'a> = &'a dyn Fn(&[TaskId]) -> bool;
+
+/// Does the same for any limit on the pending tasks.
+pub(crate) fn fewest_leaving(cell: &Cell, order: &[Slot], may_stay: MayStay<'_>) -> Option<usize> {
     let tasks: Vec<TaskId> = cell.tasks().map(|(id, _, _)| id).collect();
     (1..=order.len()).find(|&count| {
         let mut on: Vec<Vec<TaskId>> = vec![Vec::new(); count];
-        holds(cell, &order[..count], &tasks, allowed, &mut on)
+        holds(cell, &order[..count], &tasks, &[], may_stay, &mut on)
     })
 }
 
@@ -124,21 +132,23 @@ fn holds(
     cell: &Cell,
     machines: &[Slot],
     tasks: &[TaskId],
-    allowed: usize,
+    pending: &[TaskId],
+    may_stay: MayStay<'_>,
     on: &mut Vec<Vec<TaskId>>,
 ) -> bool {
     let Some((&task, rest)) = tasks.split_first() else { return true };
     for row in 0..machines.len() {
         if admits(cell, machines[row], &on[row], task) {
             on[row].push(task);
-            let held = holds(cell, machines, rest, allowed, on);
+            let held = holds(cell, machines, rest, pending, may_stay, on);
             on[row].pop();
             if held {
                 return true;
             }
         }
     }
-    allowed > 0 && holds(cell, machines, rest, allowed - 1, on)
+    let pending = [pending, &[task]].concat();
+    may_stay(&pending) && holds(cell, machines, rest, &pending, may_stay, on)
 }
 
 /// Returns whether a machine with these tasks can take one more.

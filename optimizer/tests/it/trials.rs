@@ -4,6 +4,7 @@ use fauxmaster::workload::{Purpose, generator};
 use fauxmaster::{CompactError, CompactOptions, CompactRules, Compaction, compact};
 use optimizer::bound::Effort;
 use optimizer::budget::Budget;
+use optimizer::compact::{Setup, improve};
 use optimizer::proof::{Proof, Proofs, model_of};
 use optimizer::shrink::{Held, HeldCount, Problem, shrink};
 use proptest::prelude::{ProptestConfig, TestCaseError, prop_assert, prop_assert_eq};
@@ -12,7 +13,7 @@ use proptest::{prop_assume, proptest};
 use scheduler::{Policy, Slot};
 use traces::Trace;
 
-use crate::small::{admits, cases, fewest, trace, traces};
+use crate::small::{admits, cases, fewest, fewest_leaving, trace, traces};
 use serde_json::json;
 
 fn options(pending_allowance: f64, clones: Option<usize>) -> CompactOptions {
@@ -29,14 +30,14 @@ fn options(pending_allowance: f64, clones: Option<usize>) -> CompactOptions {
 /// optimum in total.
 fn check_trials(trace: &Trace, pending_allowance: f64) -> Result<Option<usize>, TestCaseError> {
     let greedy =
-        match compact(trace, &options(pending_allowance, None), CompactRules::default(), &|_| {}) {
+        match compact(trace, &options(pending_allowance, None), CompactRules::PAPER, &|_| {}) {
             Ok((report, _)) => report,
             // For example, a job may need more different machines than there are.
             Err(CompactError::DoesNotFit { .. }) => return Ok(None),
             Err(error) => return Err(TestCaseError::fail(error.to_string())),
         };
     let options = options(pending_allowance, Some(greedy.clones));
-    let compaction = Compaction::new(trace, &options, CompactRules::default()).unwrap();
+    let compaction = Compaction::new(trace, &options, CompactRules::PAPER).unwrap();
     let (model, may_wait) = model_of(&compaction, &options);
     let proofs = Proofs::search(&model, Effort::default());
     prop_assert_eq!(&proofs.failures, &Vec::<String>::new());
@@ -93,6 +94,23 @@ proptest! {
     }
 
     #[test]
+    fn bounds_hold_with_a_third_of_the_demand_pending(trace in traces()) {
+        let mut rules = CompactRules::default();
+        rules.pending_share = Some("0.34".parse().unwrap());
+        let (options, folder) = (options(0.0, None), tempfile::tempdir().unwrap());
+        let (setup, file) = (Setup { options: &options, rules }, folder.path().join("proof.json"));
+        let report = improve(&trace, setup, Effort::default(), Budget::Steps(300), &file, &|_| {});
+        let report = report.unwrap().compact;
+        let compaction = Compaction::new(&trace, &options, rules).unwrap();
+        for (trial, at) in (0..2).zip(0..) {
+            let order = compaction.order(report.clones, trial);
+            let truth = fewest_leaving(&trace.cell, &order, &|it| compaction.may_stay(it)).unwrap();
+            let (bound, found) = (report.lower_bound_by_trial[at], report.machines_by_trial[at]);
+            prop_assert!(bound <= truth && truth <= found, "{bound} {truth} {found}");
+        }
+    }
+
+    #[test]
     fn bounds_hold_with_a_quarter_of_the_tasks_pending(trace in traces()) {
         let off = check_trials(&trace, 0.25)?;
         prop_assume!(off.is_some());
@@ -111,7 +129,7 @@ fn the_search_finds_what_greedy_does_not() {
     let jobs = [job("a", 4, 1), job("b", 3, 1), job("c", 2, 2), job("d", 5, 1)];
     let trace = trace(&machines, &jobs);
     let (greedy, _) =
-        compact(&trace, &options(0.0, Some(1)), CompactRules::default(), &|_| {}).unwrap();
+        compact(&trace, &options(0.0, Some(1)), CompactRules::PAPER, &|_| {}).unwrap();
     assert_eq!(greedy.machines_by_trial, [3, 3]);
     assert_eq!(check_trials(&trace, 0.0).unwrap(), Some(0));
 }
@@ -120,7 +138,7 @@ fn the_search_finds_what_greedy_does_not() {
 /// order.
 fn bounds(trace: &Trace) -> Vec<(String, Option<usize>)> {
     let options = options(0.0, Some(1));
-    let compaction = Compaction::new(trace, &options, CompactRules::default()).unwrap();
+    let compaction = Compaction::new(trace, &options, CompactRules::PAPER).unwrap();
     let (model, _) = model_of(&compaction, &options);
     let order = Slot::all(compaction.cell());
     let proofs = Proofs::search(&model, Effort::default());
@@ -166,7 +184,7 @@ proptest! {
         // The comparison uses the cell's mix, for which both methods search. For a particular order
         // of machines either may prove more.
         let options = options(0.0, Some(1));
-        let compaction = Compaction::new(&trace, &options, CompactRules::default()).unwrap();
+        let compaction = Compaction::new(&trace, &options, CompactRules::PAPER).unwrap();
         let (model, _) = model_of(&compaction, &options);
         let mix: Vec<u64> = model.machines.iter().map(|machine| machine.count).collect();
         let proofs = Proofs::search(&model, Effort::default());
@@ -200,7 +218,7 @@ fn tasks_that_no_refill_may_move_are_counted_by_reason() {
     ];
     let trace = crate::infeasible::trace(&machines, &sets, &jobs);
     let options = options(0.0, Some(1));
-    let compaction = Compaction::new(&trace, &options, CompactRules::default()).unwrap();
+    let compaction = Compaction::new(&trace, &options, CompactRules::PAPER).unwrap();
     let (model, may_wait) = model_of(&compaction, &options);
     let proofs = Proofs::search(&model, Effort::default());
     let (tasks, prices) = (compaction.tasks(), proofs.prices().unwrap());

@@ -43,22 +43,22 @@ def compact(
     accounting: str | None = None,
     usage_ratio: float | tuple[float, float] | None = None,
     seed: int | None = None,
-    pending_allowance: float | None = None,
+    pending_allowance: float | str | None = None,
     pending_share: float | str | None = None,
-    keep_constraints: bool = False,
+    keep_constraints: bool | None = None,
     machine_order: str | None = None,
     queue: str | None = None,
 ) -> Compaction:
     """Find the fewest machines that the running tasks of a cell need.
 
     Each trial removes machines in a different random order until the tasks no longer fit. The result is the
-    90th percentile of the trials. For a given `seed`, all policies get the same orders. `pending_allowance`
-    is the fraction of tasks that may stay unplaced, at least 0 and below 1. `accounting` and `usage_ratio`
-    work as in `pack`.
+    90th percentile of the trials. For a given `seed`, all policies get the same orders. `accounting` and
+    `usage_ratio` work as in `pack`.
 
-    `pending_share`, such as `"0.2%"`, limits the unplaced demand for each resource instead of the number of
-    unplaced tasks. `fauxmaster compact --help` describes this option, `keep_constraints`, `machine_order`
-    and `queue`.
+    `pending_share` is the fraction of each resource's demand that may stay unplaced, by default 0.2 %. Hard
+    constraints stay hard. For the method of the Borg paper, pass `pending_allowance=0.002`, which counts
+    tasks instead, and `keep_constraints=False`. `fauxmaster compact --help` describes these options,
+    `machine_order` and `queue`.
 
     Each trial packs the whole cell about ten times, so use `by_class` if your score allows it.
     """

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from ._traces import is_frame, saved
 
-_ON_BY_DEFAULT = ("drain", "spread_services", "offered_load")
+_ON_BY_DEFAULT = ("drain", "spread_services", "offered_load", "keep_constraints")
 """The options that may be on although nobody names them. `False` leaves any other out."""
 
 

@@ -189,8 +189,9 @@ impl Round {
     /// Weights waits as the metric does. A search limits each resource, so the resource that waits the most decides.
     fn weight(&self, duel: &Duel<'_>) -> Weight {
         let request = duel.loser.sample.request;
+        let mut arguments = request.arguments.iter().chain(&request.settings);
         let limits_demand = request.run == Run::Replay
-            || request.arguments.iter().any(|argument| argument.starts_with("--pending-share"));
+            || arguments.any(|argument| argument.starts_with("--pending-share"));
         let excess = |resource: &Resource| self.excess(resource.waiting_key());
         let resource = match key_of(duel.metric) {
             MACHINES | "demand_waiting" if limits_demand => Resource::ALL
