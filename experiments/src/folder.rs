@@ -16,12 +16,13 @@ pub(crate) struct FolderError {
     source: io::Error,
 }
 
-/// Writes one file by way of a temporary one beside it, and makes its folder if that is missing.
+/// Writes one file by way of a temporary one beside it, and makes its folder if that is missing. A replaced file keeps
+/// its mode.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), FolderError> {
     replace_with_mode(path, bytes, 0o666)
 }
 
-/// Does the same with these permissions, less the umask.
+/// Does the same with these permissions for a new file, less the umask.
 pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), FolderError> {
     let folder = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let write = || {
@@ -29,8 +30,9 @@ pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<
         fs::create_dir_all(folder)?;
         let mut draft = tempfile::Builder::new()
             .prefix(DRAFT)
-            .permissions(fs::Permissions::from_mode(mode))
+            .permissions(fs::Permissions::from_mode(if path.is_file() { 0o600 } else { mode }))
             .tempfile_in(folder)?;
+        user_files::keep_mode(path, draft.as_file())?;
         draft.write_all(bytes)?;
         draft.persist(path).map(drop).map_err(|error| error.error)
     };

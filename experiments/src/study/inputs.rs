@@ -1,11 +1,12 @@
 //! The input files of a study: their checksums, and their copies in the study's folder.
 //!
-//! Data frames are always stored, because they exist nowhere else. Other files may be private, so they are stored only
-//! with `--with-inputs`.
+//! Inputs may be private, so the folder has them only with `--with-inputs`. A data frame exists nowhere else, so without that
+//! option it is kept in the user's cache folder, where other processes and later commands find it.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, BufRead, BufReader};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
@@ -89,9 +90,21 @@ fn copy_of(path: &Path) -> PathBuf {
     copy
 }
 
-/// Lets readers find data frames: first in the folder where the host has written them, then in the study's folder.
+/// Returns the user's own folder for the data frames that no study's folder holds. `FAUXMASTER_CACHE=off` does not apply to
+/// them, because they cannot be made again.
+fn private_frames() -> Option<PathBuf> {
+    let named =
+        |variable| std::env::var_os(variable).map(PathBuf::from).filter(|it| it.is_absolute());
+    let caches = || named("XDG_CACHE_HOME").or_else(|| Some(std::env::home_dir()?.join(".cache")));
+    let cache = named("FAUXMASTER_CACHE").or_else(|| Some(caches()?.join("fauxmaster")))?;
+    Some(cache.join(FRAMES))
+}
+
+/// Lets readers find data frames: first in the folder where the host has written them, then in the study's folder, and then
+/// among the user's own.
 pub(super) fn frames_in(folder: &Path, of_host: Option<PathBuf>) -> Substitute {
-    let places: Vec<PathBuf> = of_host.into_iter().chain([folder.join(FRAMES)]).collect();
+    let places: Vec<PathBuf> =
+        of_host.into_iter().chain([folder.join(FRAMES)]).chain(private_frames()).collect();
     Arc::new(move |path| {
         let name = path.strip_prefix(FRAMES).ok()?;
         places.iter().map(|place| place.join(name)).find(|file| file.is_file())
@@ -141,7 +154,9 @@ impl Input {
         let name = path.to_string_lossy().into_owned();
         let frame = frames(path);
         let (kind, copy) = match frame {
-            Some(_) if path.starts_with(FRAMES) => (Kind::DataFrame, Some(name.clone())),
+            Some(_) if path.starts_with(FRAMES) => {
+                (Kind::DataFrame, is_stored.then(|| name.clone()))
+            }
             Some(_) | None => {
                 (Kind::OfOption, is_stored.then(|| copy_of(path).to_string_lossy().into_owned()))
             }
@@ -150,6 +165,41 @@ impl Input {
             frame.or_else(|| path.to_str().map(input_path)).unwrap_or_else(|| path.to_owned());
         let sha256 = sha256_of_file(&original).with_context(|| format!("cannot read `{name}`"))?;
         Ok(Self { path: name, sha256, kind, copy })
+    }
+
+    /// Lets the folder hold a data frame if it is stored among these earlier inputs, whose copy may be the only one.
+    pub(super) fn keep_frame_of(&mut self, earlier: &[Self]) {
+        let is_same = |other: &Self| other.path == self.path && other.copy.is_some();
+        if self.kind == Kind::DataFrame && earlier.iter().any(is_same) {
+            self.copy = Some(self.path.clone());
+        }
+    }
+
+    /// Returns where a data frame lies among the user's own.
+    fn private_copy(&self) -> Option<PathBuf> {
+        let name = Path::new(&self.path).file_name().filter(|_| self.kind == Kind::DataFrame)?;
+        Some(private_frames()?.join(name))
+    }
+
+    /// Copies a data frame to the user's own, unless it is there.
+    fn store_privately(&self, frames: &Substitute) -> anyhow::Result<()> {
+        let copy = self.private_copy().context("there is no home folder: set FAUXMASTER_CACHE")?;
+        if self.is_at(&copy) {
+            return Ok(());
+        }
+        let write = || -> anyhow::Result<()> {
+            let folder = copy.parent().context("it has no folder")?;
+            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+            let original = frames(Path::new(&self.path)).context("the data frame is gone")?;
+            let mut draft = tempfile::Builder::new().prefix(DRAFT).tempfile_in(folder)?;
+            io::copy(&mut File::open(original)?, &mut draft)?;
+            ensure!(self.is_at(draft.path()), "it has changed since the study read it");
+            draft.persist(&copy)?;
+            Ok(())
+        };
+        write().with_context(|| {
+            format!("cannot write `{}`; FAUXMASTER_CACHE can name another folder", copy.display())
+        })
     }
 
     /// Whether the copy that a stored list names lies within the study's folder.
@@ -189,10 +239,15 @@ pub(super) struct Copies<'a> {
 }
 
 impl Copies<'_> {
-    /// Copies a file into the folder, if it is to be stored and is not there yet.
+    /// Copies a file into the folder, if it is to be stored and is not there yet. Any other data frame goes to the user's own.
     pub(super) fn store(&self, input: &Input, frames: &Substitute) -> anyhow::Result<()> {
         let Some(copy) = input.copy.as_ref().map(|name| self.folder.join(name)) else {
-            return Ok(());
+            return match input.kind {
+                Kind::DataFrame => input
+                    .store_privately(frames)
+                    .context("cannot keep a data frame outside the study's folder"),
+                Kind::OfOption | Kind::OfCode => Ok(()),
+            };
         };
         if input.is_at(&copy) {
             return Ok(());
@@ -204,6 +259,7 @@ impl Copies<'_> {
                 frames(Path::new(&input.path)).unwrap_or_else(|| input_path(&input.path));
             let draft = tempfile::Builder::new().prefix(DRAFT).tempfile_in(self.folder)?;
             fs::copy(original, &draft)?;
+            user_files::keep_mode(&copy, draft.as_file())?;
             ensure!(input.is_at(draft.path()), "it has changed since the study read it");
 
             let is_ours = |earlier: &Input| earlier.copy == input.copy && earlier.is_at(&copy);
@@ -258,9 +314,15 @@ pub(super) fn contents(
             .collect::<BTreeSet<_>>()
             .len()
     };
-    let frame_count = count(|input| input.kind == Kind::DataFrame);
+    let frame_count = count(|input| input.kind == Kind::DataFrame && input.copy.is_some());
     let copy_count = count(|input| input.kind != Kind::DataFrame && input.copy.is_some());
-    let lacking_count = count(|input| input.copy.is_none());
+    let lacking = [
+        (count(|input| input.kind == Kind::DataFrame && input.copy.is_none()), "data frame"),
+        (count(|input| input.kind != Kind::DataFrame && input.copy.is_none()), "input file"),
+    ];
+    let lacking =
+        lacking.into_iter().filter(|it| it.0 > 0).map(|(count, noun)| counted(count, noun));
+    let lacking = Vec::from_iter(lacking).join(" and ");
 
     let held = [
         plan.code.as_ref().map(|_| "the Python code".to_owned()),
@@ -275,16 +337,13 @@ pub(super) fn contents(
             sentences.push(format!("The folder holds {} and {last}.", first.join(", ")))
         }
     }
-    if lacking_count > 0 {
+    if !lacking.is_empty() {
         let advice = if plan.stores_inputs {
             String::new()
         } else {
             format!("; add {with_inputs} to store a copy")
         };
-        sentences.push(format!(
-            "The folder has only the checksum of {}{advice}.",
-            counted(lacking_count, "input file")
-        ));
+        sentences.push(format!("The folder has only the checksum of {lacking}{advice}."));
     }
     sentences.extend(plan.code.iter().flat_map(|code| code.gaps.clone()));
     let runs_of_code = records.values().filter(|_| plan.code.is_some());
@@ -306,7 +365,8 @@ pub(super) fn contents(
 pub(super) fn check(folder: &Path, inputs: &[Input], note: &dyn Fn(&str)) -> anyhow::Result<()> {
     let mut missing = BTreeSet::new();
     for input in inputs {
-        let file = input.existing_copy(folder).unwrap_or_else(|| input_path(&input.path));
+        let copy = input.existing_copy(folder).or_else(|| input.private_copy());
+        let file = copy.unwrap_or_else(|| input_path(&input.path));
         if !file.is_file() {
             missing.insert(format!("`{}` (SHA-256 {})", input.path, input.sha256));
         } else if !input.is_at(&file) {

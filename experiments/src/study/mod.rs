@@ -222,10 +222,16 @@ fn run_from(
         .iter()
         .map(|(prefix, source)| Planned::new(prefix.clone(), source, args.quick, &lab));
     let studies = studies.collect::<anyhow::Result<_>>()?;
-    let inputs = lab
-        .files()
-        .into_iter()
-        .map(|path| Input::of_option(&path, &lab.substitute, args.with_inputs));
+    let earlier = Plan::read(&args.out).ok();
+    // Up to release 0.6, a folder held its data frames without being asked to.
+    let unasked = earlier.as_ref().filter(|plan| !plan.stores_inputs);
+    let inputs = lab.files().into_iter().map(|path| {
+        let mut input = Input::of_option(&path, &lab.substitute, args.with_inputs)?;
+        for plan in received.map(|received| &received.plan).into_iter().chain(unasked) {
+            input.keep_frame_of(&plan.inputs);
+        }
+        Ok(input)
+    });
     let plan = Plan {
         schema_version: PLAN_VERSION,
         heading,
@@ -248,7 +254,6 @@ fn run_from(
     let to_do = ToDo::of(&jobs, |id| store.read(id).or_else(|| taken_over.get(id).cloned()));
     to_do.notes().for_each(|note| host.note(&note));
     let ToDo { missing, outdated } = to_do;
-    let earlier = Plan::read(&args.out).ok();
     let mut status = Status {
         run_count: jobs.len(),
         reused_count: jobs.len() - missing.len(),
@@ -278,7 +283,7 @@ fn run_from(
     outdated.values().flatten().try_for_each(|job| store.remove(&job.id))?;
     replace(&args.out.join(PLAN), &plan.bytes())?;
 
-    // Other processes read the data frames from the folder, and `gather` may run where the originals are not.
+    // Other processes read the copies of the data frames, and `gather` may run where the originals are not.
     let earlier = earlier.map(|plan| plan.inputs).unwrap_or_default();
     let copies = Copies { folder: &args.out, earlier, note: &|text| host.note(text) };
     plan.inputs.iter().try_for_each(|input| copies.store(input, &lab.substitute))?;

@@ -24,7 +24,7 @@ pub(super) struct Received {
     pub folder: PathBuf,
     /// The folder as the user has named it.
     shown: PathBuf,
-    plan: Plan,
+    pub plan: Plan,
 }
 
 impl Received {

@@ -31,6 +31,8 @@ from ._stored_inputs import Relocation
 from ._traces import frame_folder
 from ._warnings import PolicyNameError, note, warn
 
+_CACHE_VARIABLES = ("FAUXMASTER_CACHE", "XDG_CACHE_HOME", "HOME")
+
 
 def language() -> str:
     """Return the name and the version of this Python."""
@@ -155,6 +157,10 @@ class Host:
         self.own_policies = json.dumps(own) if own else None
         self.code = json.dumps(code) if code else None
         self.frame_folder = frame_folder()
+        if self.frame_folder:
+            # Workers read data frames from the cache folder, and a task of a cell does not inherit its place.
+            place = [f"{name}={os.environ[name]}" for name in _CACHE_VARIABLES if name in os.environ]
+            self.worker = ["/usr/bin/env", *place, *self.worker]
         self.note = note
 
         keys = {name: f"{language()} {stored.key()}" for name, stored in self._stored.items()}

@@ -150,7 +150,8 @@ def study(
     The option `trace` also accepts a function that takes a seed, and returns the job table for that seed.
 
     A stored run is reused only if its code, the modules that this code imports and the files that it has read
-    are unchanged. The folder keeps the code and the data frames. `with_inputs` also stores the input files.
+    are unchanged. The folder keeps the code, and only the checksums of input files and data frames, unless
+    `with_inputs` stores them. Otherwise, a private copy of each data frame stays in your cache folder.
     The `study.yaml` in an output folder finds what that folder stores, so you can edit and run it.
 
     Each run has its own copies of your global variables, so return results from a metric function.

@@ -25,7 +25,7 @@ def jobs(table: Any, machines: Any = None, *, cluster: Cluster = None, columns: 
     `{"submit": "timestamp", "ram": "mem:GiB"}`.
 
     The trace name refers to temporary files, which are deleted when this process ends. A study keeps a
-    copy of the tables in its folder.
+    copy of the tables in your cache folder, or with `with_inputs` in its own folder.
     """
     expected = "the name of a trace, such as 'google-2011-4h', or a table of jobs"
     paths = [saved(it, expected) for it in (machines, table) if it is not None]

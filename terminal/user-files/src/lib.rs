@@ -13,4 +13,4 @@ mod inputs;
 mod outputs;
 
 pub use inputs::{Protection, forget_input, note_input, open, read, read_to_string};
-pub use outputs::{OutputFile, append, check_output, check_outputs, probe_output};
+pub use outputs::{OutputFile, append, check_output, check_outputs, keep_mode, probe_output};

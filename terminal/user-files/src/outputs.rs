@@ -1,9 +1,9 @@
 //! Output files, which replace an earlier file only when they are complete, and never replace an input.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use tempfile::TempPath;
@@ -62,6 +62,26 @@ pub fn append(path: &Path) -> io::Result<File> {
     File::options().create(true).append(true).open(path)
 }
 
+/// Gives a draft the permissions and the group of the file that it will replace, if there is one.
+///
+/// # Errors
+/// If the draft is more widely accessible than that file, and its permissions cannot be changed.
+pub fn keep_mode(replaced: &Path, draft: &File) -> io::Result<()> {
+    let Some(earlier) = fs::metadata(replaced).ok().filter(fs::Metadata::is_file) else {
+        return Ok(());
+    };
+    let (mut mode, own) = (earlier.mode() & 0o777, draft.metadata()?);
+    if own.gid() != earlier.gid() && fchown(draft, None, Some(earlier.gid())).is_err() {
+        // The members of another group get no more than everybody.
+        mode = mode & !0o070 | (mode & 0o007) << 3;
+    }
+    // Some file systems have one mode for all files, and refuse to change it.
+    let is_no_wider = own.mode() & 0o777 & !mode == 0;
+    draft
+        .set_permissions(Permissions::from_mode(mode))
+        .or_else(|error| if is_no_wider { Ok(()) } else { Err(error) })
+}
+
 /// A file that is being written. Dropping it before [`OutputFile::finish`] leaves an earlier file as it was.
 #[derive(Debug)]
 pub struct OutputFile {
@@ -72,13 +92,17 @@ pub struct OutputFile {
 }
 
 impl OutputFile {
-    /// Begins a file. If the path is a symbolic link, the link stays and its target is replaced.
+    /// Begins a file, with the mode of the one that it replaces. If the path is a symbolic link, the link stays and its
+    /// target is replaced.
     ///
     /// # Errors
     /// If the path is an input, or cannot be written.
     pub fn create(path: &Path) -> io::Result<Self> {
         check_output(path)?;
-        Self::begin(fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()), 0o666)
+        let mode = if path.is_file() { 0o600 } else { 0o666 };
+        let output = Self::begin(fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()), mode)?;
+        keep_mode(&output.path, &output.file)?;
+        Ok(output)
     }
 
     /// Begins a file that only its owner can read. If the path is a symbolic link, the link itself is replaced.
@@ -243,6 +267,20 @@ mod tests {
         OutputFile::create_private(&link).unwrap().finish_with(b"private").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"later");
         assert!(!link.is_symlink());
+    }
+
+    #[test]
+    fn a_replaced_output_keeps_its_mode_unless_it_becomes_private() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("out.csv");
+        fs::write(&path, "earlier").unwrap();
+        for mode in [0o600, 0o440, 0o666] {
+            fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+            OutputFile::create(&path).unwrap().finish_with(b"later").unwrap();
+            assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, mode);
+        }
+        OutputFile::create_private(&path).unwrap().finish_with(b"private").unwrap();
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o600);
     }
 
     #[test]
