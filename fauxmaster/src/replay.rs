@@ -28,7 +28,7 @@ pub fn of_replay(report: &Report) -> String {
     let format = ColumnFormat::of_durations(report.bands.iter().flat_map(quantiles).flatten());
     let mut waits = table([
         "band",
-        "submitted",
+        "queued",
         "placed",
         "wait p50",
         "p90",
@@ -79,7 +79,7 @@ pub fn of_replay(report: &Report) -> String {
          {setting}\n{waits}\n{ends}\n{metrics}\n\
          allocation (limits of running tasks over capacity): CPU {cpu}, memory {memory}; the policy placed {placed} of \
          the running CPU\n\
-         {begun} submissions: {ended} ended, {running} run, {waiting} wait, {held} are held back or wait \
+         {begun} tasks submitted: {ended} ended, {running} run, {waiting} wait, {held} are held back or wait \
          for a machine of their own{autoscaled}",
         autoscaled =
             report.autoscaling.map_or(String::new(), |both| format!("\n{}", of_autoscaled(&both))),

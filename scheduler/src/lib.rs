@@ -65,7 +65,7 @@ pub use provision::ClusterAutoscaler;
 pub use random::mix;
 pub use session::Session;
 pub use speed::Speed;
-pub use stage::{Assignment, Ordering, PendingLimit, Plan, QueueOrder, Step};
+pub use stage::{Assignment, Ordering, PendingLimit, Plan, QueueOrder, Rota, Step};
 pub use state::accounting::{Accounting, UsageRatio};
 pub use state::feasible;
 pub use state::occupancy::Occupancy;

@@ -19,7 +19,7 @@ use cell::live::{
 use cell::{Cell, Host, TaskId};
 use scheduler::state::services::UsageHistory;
 use scheduler::state::stakes::Alternatives;
-use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Snapshot, Speed};
+use scheduler::{Occupancy, PassOptions, Policy, QueueOrder, Rota, Snapshot, Speed};
 
 use crate::backlog::{AGAIN_MS, Backlog};
 use crate::job_queue::{Kept, QueuePass, QueuePlan};
@@ -48,6 +48,8 @@ pub(crate) struct Planner {
     proposed: BTreeMap<TaskKey, Timestamp>,
     /// Waiting tasks, by the scheduler that plans them.
     backlog: BTreeMap<u32, Backlog>,
+    /// Whose turn it is. The log does not have this, so a new leader begins with the user of the oldest task.
+    rota: Rota,
     /// Number of the pass under way, by scheduler.
     planning: BTreeMap<u32, u64>,
     /// Number of changes so far that may have made room for waiting tasks.
@@ -209,6 +211,7 @@ impl Planner {
     pub(crate) fn forget(&mut self) {
         self.proposed.clear();
         self.backlog.clear();
+        self.rota = Rota::default();
         self.planning.clear();
         self.batch = Batch::default();
         // The next leader's clock may be behind.
@@ -418,7 +421,8 @@ impl Core {
         if keys.is_empty() {
             return;
         }
-        let queue: Vec<TaskId> = keys.iter().filter_map(|key| state.task_id(*key)).collect();
+        let mut queue: Vec<TaskId> = keys.iter().filter_map(|key| state.task_id(*key)).collect();
+        planner.rota.sort(state.cell(), &mut queue);
         let pass = Pass::Tasks(LivePass::new(state, &queue));
         self.start_pass(now, scheduler, queue, pass, out);
     }
@@ -524,6 +528,9 @@ impl Core {
         }
         if scheduler != BATCH {
             leader.outside.hold_back(state, now, scheduler, &mut assignments);
+            for id in assignments.iter().filter_map(|it| state.task_id(it.task)) {
+                planner.rota.serve(state.cell().job(id.job));
+            }
         }
         planner.proposed.extend(assignments.iter().map(|it| (it.task, now)));
         let tasks: Vec<_> =
@@ -554,8 +561,12 @@ mod tests {
     use crate::{Config, Input, decode};
 
     fn submit(name: &str, priority: u16, count: u32) -> Op {
+        submit_as("ann", name, priority, count)
+    }
+
+    fn submit_as(user: &str, name: &str, priority: u16, count: u32) -> Op {
         let text = format!(
-            r#"{{"name": "{name}", "user": "ann", "priority": {priority}, "count": {count},
+            r#"{{"name": "{name}", "user": "{user}", "priority": {priority}, "count": {count},
                 "limit": {{"cpu": 1, "ram": 1}}}}"#
         );
         let spec = Box::new(serde_json::from_str(&text).expect("a job"));
@@ -653,6 +664,18 @@ mod tests {
         master.open_a_machine("n");
         assert_eq!(master.pass_after(50), Some(30));
         assert_eq!(master.core.state().waiting_count(), 28);
+    }
+
+    #[test]
+    fn a_pass_begins_with_the_user_whose_turn_it_is() {
+        let mut master = Master::new();
+        master.open_a_machine("m");
+        master.input(Input::Own(submit("first", 10, 3)));
+        assert_eq!(master.pass_after(50), Some(3));
+        master.input(Input::Own(submit_as("ben", "second", 10, 1)));
+        assert_eq!(master.tick_after(AGAIN_MS), Some(2));
+        let PlanRequest { cell, queue, .. } = &master.passes[0];
+        assert_eq!(cell.user(cell.job(queue[0].job).user), "ben");
     }
 
     #[test]

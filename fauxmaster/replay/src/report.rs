@@ -213,13 +213,12 @@ pub struct Quantiles {
     pub p99: Option<f64>,
 }
 
-/// Number of tasks in each situation at the end. Every submission has ended, or its task runs, waits
-/// or is held.
+/// Number of tasks in each situation at the end. Every submitted task has ended, or runs, waits or is held.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TaskCounts {
-    /// Submissions, with the tasks that were there at the beginning.
+    /// Submitted tasks, with those that were there at the beginning. A task that is queued again counts once.
     pub begun: u64,
-    /// Ends of any kind, with evictions.
+    /// Tasks that have ended in any way, and have not been queued again.
     pub ended: u64,
     /// Running tasks.
     pub running: u64,

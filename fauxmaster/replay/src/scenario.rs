@@ -144,7 +144,7 @@ pub struct Scenario {
     /// Whether tasks queue as in a live cell: a victim is away while it stops and keeps its turn, time limits always hold, no
     /// discipline knows a true run time unasked, and without a discipline only gangs wait in the batch queue.
     pub has_master_rules: bool,
-    /// Whether Borg's rule breaks ties between victims by run time, as under version 6 of the live cell's rules.
+    /// Whether Borg's rule breaks ties between victims by run time, and users keep their turns between passes, as under version 6 of the live cell's rules.
     pub has_rules_6: bool,
     /// Where the search of `least-loss+optimizer` reports its results, so that a test can check them.
     pub search_log: Option<optimizer_search::least_loss::SearchLog>,
@@ -191,6 +191,10 @@ pub struct Scenario {
     pub usage_follows_progress: bool,
     /// The time at which the averages over time end, if the replay goes on after it. It has no effect within the warm-up.
     pub averages_end_us: Option<u64>,
+    /// Whether this is a stored run of release 0.6 or earlier. There, a job waits only until its first task starts, a task that
+    /// is queued again counts as another one, each pass of round-robin begins with the user of the oldest task, and a policy
+    /// sees no usage that follows progress.
+    pub is_of_0_6: bool,
 }
 
 /// The load of a machine with GPUs.

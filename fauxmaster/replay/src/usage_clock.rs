@@ -14,7 +14,7 @@ use traces_model::usage::curves::{Curve, UsageStep};
 use crate::usage::WINDOW_US;
 
 /// Maps the times of a replay to readings, for as long as a task neither stops nor changes its speed.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct ProgressClock {
     /// A time of the replay, and the reading at that time.
     pub at_us: u64,

@@ -143,7 +143,7 @@ pub struct Wait {
     pub demand: Demand,
     /// The number of tasks that have to start together; 1 without gangs.
     pub gang_size: u64,
-    /// Whether this is also the wait of an arriving job, which lasts until the first of its tasks starts.
+    /// Whether this is also a job wait: that of an arriving gang or independent task until its first start.
     pub is_of_job: bool,
     /// The beginning, on the trace's clock.
     pub from_us: u64,

@@ -14,6 +14,7 @@ use super::Run;
 use super::choices::{
     AfterEvictionName, CommitName, ConflictsName, InitialState, NeverRanName, RackName,
 };
+use super::defaults::Edition;
 use super::values::TimeArg;
 use crate::QueueChoice;
 use crate::args::{QueueName, choose_policy};
@@ -186,6 +187,7 @@ impl Run {
                 restarts: cost.restarts,
                 budget: self.migration_budget,
             }),
+            is_of_0_6: self.edition == Edition::V0_6,
             ..Scenario::default()
         })
     }

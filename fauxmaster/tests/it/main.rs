@@ -52,5 +52,6 @@ mod small;
 mod speeds;
 mod streaming;
 mod tables;
+mod turns_and_waits;
 mod usage;
 mod usage_clock;

@@ -13,7 +13,7 @@ use crate::random::mix;
 use crate::speed::Speed;
 use crate::stage::{
     Advice, Advising, Assignment, Filters, KubeSettings, Place, Plan, Planner, Queue, QueueOrder,
-    RecordedCluster, Renamed, SavedPlace, ScoredRow, Settings, Step, Turns,
+    RecordedCluster, Renamed, Rota, SavedPlace, ScoredRow, Settings, Step, Turns,
 };
 use crate::state::snapshot::{Placement, Snapshot};
 
@@ -30,6 +30,8 @@ pub(crate) struct Standing<'a, 'c> {
     refused: Vec<TaskId>,
     /// Under the master's rules, the turn of each task.
     turns: BTreeMap<TaskId, u64>,
+    /// `None` unless users take turns from one pass to the next.
+    rota: Option<Rota>,
 }
 
 impl<'a, 'c> Standing<'a, 'c> {
@@ -48,6 +50,7 @@ impl<'a, 'c> Standing<'a, 'c> {
             sorts: None,
             refused: Vec::new(),
             turns: BTreeMap::new(),
+            rota: None,
         }
     }
 
@@ -60,7 +63,12 @@ impl<'a, 'c> Standing<'a, 'c> {
     fn try_to_place(&mut self, pod: PodIndex, now_ms: u64, steps: &mut Vec<Step>) {
         let by = self.world.task_of[pod];
         match self.world.try_to_place(pod, now_ms) {
-            Tried::Placed(row) => steps.push(Step::Placed { task: by, row }),
+            Tried::Placed(row) => {
+                if let Some(rota) = &mut self.rota {
+                    rota.serve(self.world.snapshot.cell.job(by.job));
+                }
+                steps.push(Step::Placed { task: by, row });
+            }
             Tried::Preempted(victims) => {
                 steps.extend(victims.into_iter().map(|task| Step::Evicted { task, by }));
                 // A nomination protects only its node. A victim that moved to another node of the zone while the pod backs off
@@ -95,6 +103,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
 
     fn filters(&self) -> &dyn Filters {
         &self.world
+    }
+
+    fn remember_turns(&mut self) {
+        self.rota = (self.options.queue == QueueOrder::RoundRobin).then(Rota::default);
     }
 
     fn snapshot(&self) -> &Snapshot<'c> {
@@ -134,12 +146,16 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         let kube = self.world.save(&self.gone);
         let waiting: Vec<TaskId> = kube.queue.iter().map(|it| kube.tasks[it.pod]).collect();
         let turns = waiting.iter().filter_map(|it| Some((*it, *self.turns.get(it)?))).collect();
-        SavedPlace { waiting, turns, start, decision_count, pass: None, kube: Some(kube) }
+        let (kube, rota) = (Some(kube), self.rota.clone());
+        SavedPlace { waiting, turns, start, decision_count, pass: None, kube, rota }
     }
 
     fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
         self.world.scheduler.set_position((saved.start, saved.decision_count));
         self.turns = saved.turns.iter().filter_map(|it| Some((renamed(it.0)?, it.1))).collect();
+        if let Some((rota, saved)) = self.rota.as_mut().zip(saved.rota) {
+            *rota = saved;
+        }
         match saved.kube {
             Some(kube) => self.gone = self.world.restore(kube, renamed),
             None => {
@@ -171,7 +187,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
                     (self.turns.get(&task_of[pod]), scheduler.queue().turn(pod))
                 });
             }
-            let tasks: Vec<TaskId> = ready.into_iter().map(|pod| task_of[pod]).collect();
+            let mut tasks: Vec<TaskId> = ready.into_iter().map(|pod| task_of[pod]).collect();
+            if let Some(rota) = self.rota.as_ref().filter(|_| order == QueueOrder::RoundRobin) {
+                rota.sort(snapshot.cell, &mut tasks);
+            }
             let mut queue = Queue::new(snapshot.cell, &tasks, order);
             while let Some(task) = queue.next(self.options.order.as_deref(), &self.world.snapshot) {
                 let pod = self.world.pod(task);

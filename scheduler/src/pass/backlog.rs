@@ -75,6 +75,8 @@ pub(super) struct Backlog(BTreeMap<Priority, Level>);
 pub(super) struct Level {
     /// Each lane's tasks by their turns, ascending. No list is empty.
     pub lanes: BTreeMap<Lane, VecDeque<(u64, TaskId, ClassIndex)>>,
+    /// What the pass's [`Rota`](crate::Rota) says about the user of each lane.
+    last_turns: BTreeMap<Lane, u64>,
     pub groups: BTreeMap<ClassIndex, Group>,
     /// Each group is either in `parked`, or in this set.
     unparked: BTreeSet<ClassIndex>,
@@ -118,8 +120,11 @@ impl Backlog {
     }
 }
 
-/// The place of a task in its level's order: its rank in its lane, and the lane's oldest turn.
-type Place = (usize, u64);
+/// The place of a lane among the others: the last turn that its user has had, and the turn of its oldest task.
+type LanePlace = (u64, u64);
+
+/// The place of a task in its level's order: its rank in its lane, and the place of that.
+type Place = (usize, LanePlace);
 
 /// The next task of a group in a lane.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -158,9 +163,9 @@ impl Agenda {
 
         let unparked = level.unparked.iter().map(|class| (class, &level.groups[class]));
         turn.hopeful(unparked).for_each(|class| agenda.add_group(level, class));
-        agenda
-            .bookmarks
-            .extend(level.parked.lanes().map(|lane| Reverse(Bookmark { place: (0, 0), lane })));
+        agenda.bookmarks.extend(
+            level.parked.lanes().map(|lane| Reverse(Bookmark { place: Place::default(), lane })),
+        );
         agenda
     }
 
@@ -237,17 +242,21 @@ impl Level {
         }
     }
 
+    pub(super) fn place_of_lane(&self, lane: Lane, oldest_turn: u64) -> LanePlace {
+        (self.last_turns.get(&lane).copied().unwrap_or(0), oldest_turn)
+    }
+
     fn place_of(&self, lane: Lane, turn: u64) -> Place {
         let turns = &self.lanes[&lane];
-        (turns.partition_point(|other| other.0 < turn), turns[0].0)
+        (turns.partition_point(|other| other.0 < turn), self.place_of_lane(lane, turns[0].0))
     }
 
     /// Returns the number of tasks ahead of a place.
-    fn ahead_of(&self, (rank, oldest): Place) -> u64 {
-        let ahead = |turns: &VecDeque<(u64, _, _)>| {
-            turns.len().min(rank + usize::from(turns[0].0 < oldest))
+    fn ahead_of(&self, (rank, of_lane): Place) -> u64 {
+        let ahead = |(&lane, turns): (&Lane, &VecDeque<(u64, _, _)>)| {
+            turns.len().min(rank + usize::from(self.place_of_lane(lane, turns[0].0) < of_lane))
         };
-        self.lanes.values().map(ahead).sum::<usize>() as u64
+        self.lanes.iter().map(ahead).sum::<usize>() as u64
     }
 }
 
@@ -281,6 +290,9 @@ impl Pass<'_, '_> {
         let lane = (self.options.queue == QueueOrder::RoundRobin).then_some(job.user);
         let charge = self.class(class).demand.amounts();
         let level = self.backlog.0.entry(job.priority).or_default();
+        if let Some(rota) = &self.rota {
+            level.last_turns.insert(lane, rota.last_turn(job));
+        }
         level.unpark(class);
         let group = level.groups.entry(class).or_insert_with(|| {
             level.unparked.insert(class);

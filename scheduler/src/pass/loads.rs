@@ -15,7 +15,8 @@ pub(super) struct Loads(Vec<Option<Reading>>);
 
 #[derive(Clone, Copy, Debug)]
 struct Reading {
-    at_s: u64,
+    /// The time up to which the history was measured, and its revision.
+    as_of: (u64, u64),
     used: Used,
 }
 
@@ -43,11 +44,12 @@ impl Loads {
     }
 
     pub(super) fn of_machine(&mut self, snapshot: &Snapshot<'_>, row: usize) -> Used {
-        let at_s = snapshot.usage_history().map_or(0, |history| history.measured_until_s());
-        self.0[row].take_if(|reading| reading.at_s != at_s);
+        let history = snapshot.usage_history();
+        let as_of = history.map_or((0, 0), |it| (it.measured_until_s(), it.revision()));
+        self.0[row].take_if(|reading| reading.as_of != as_of);
         let tasks = snapshot.tasks_on(row).iter();
         let read = || Reading {
-            at_s,
+            as_of,
             used: tasks.fold(Used::default(), |sum, &task| sum + of_task(snapshot, task)),
         };
         self.0[row].get_or_insert_with(read).used

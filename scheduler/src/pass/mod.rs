@@ -105,7 +105,7 @@ use crate::score::judge::{Asked, Judge};
 use crate::score::shape_fit::safety::Parts;
 use crate::score::terms::Weights;
 use crate::score::{HostView, RowScore};
-use crate::stage::{Assignment, Picky, Place, Queue, Settings};
+use crate::stage::{Assignment, Picky, Place, Queue, Rota, Settings};
 use crate::state::feasible::{self, HardRules};
 use crate::state::job_state::JobState;
 use crate::state::snapshot::{Snapshot, exact};
@@ -217,6 +217,8 @@ pub(crate) struct Pass<'a, 'c> {
     /// The tasks below production that have got a place, and whose start the owner's stakes have not shown yet.
     starting: Vec<TaskId>,
     backlog: Backlog,
+    /// `None` unless users take turns from one pass to the next.
+    rota: Option<Rota>,
     pub(crate) freed: Freed,
     /// Whether a class that fits nowhere can come to fit only on the rows of `freed`.
     pub(crate) has_local_rules: bool,
@@ -273,6 +275,7 @@ impl<'a, 'c> Pass<'a, 'c> {
             weighing: Weighing::default(),
             starting: Vec::new(),
             backlog: Backlog::default(),
+            rota: None,
             freed: Freed::default(),
             has_local_rules: false,
             candidates: None,

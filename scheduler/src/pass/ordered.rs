@@ -17,10 +17,11 @@ use crate::stage::Order;
 type Rank = (u64, usize);
 
 impl Level {
-    /// Returns all tasks with their classes: one of each lane in turn, the oldest lane first.
+    /// Returns all tasks with their classes: one of each lane in turn.
     fn in_turn(&self) -> (Vec<TaskId>, Vec<ClassIndex>) {
-        let mut lanes: Vec<_> = self.lanes.values().collect();
-        lanes.sort_unstable_by_key(|lane| lane[0].0);
+        let mut lanes: Vec<_> = self.lanes.iter().collect();
+        lanes.sort_unstable_by_key(|&(&lane, turns)| self.place_of_lane(lane, turns[0].0));
+        let mut lanes: Vec<_> = lanes.into_iter().map(|(_, turns)| turns).collect();
         let count = lanes.iter().map(|lane| lane.len()).sum();
         let mut all = (Vec::with_capacity(count), Vec::with_capacity(count));
         let mut rank = 0;

@@ -46,6 +46,7 @@ struct Series {
     load: Option<Load>,
     peak_milli_cpu: f32,
     expires_s: u64,
+    revision: u64,
 }
 
 impl Series {
@@ -56,7 +57,7 @@ impl Series {
         } else {
             Measured::Hours(Box::new(Hours { hour: 0, milli_cpu: unknown, bytes: unknown }))
         };
-        Self { measured, load: None, peak_milli_cpu: 0.0, expires_s: 0 }
+        Self { measured, load: None, peak_milli_cpu: 0.0, expires_s: 0, revision: 0 }
     }
 
     fn refresh(&mut self, history: &dyn UsageHistory, number: usize, now_s: u64) {
@@ -142,6 +143,7 @@ pub(super) struct Sum {
     /// The maximum of the hourly CPU.
     pub peak_milli_cpu: f32,
     expires_s: u64,
+    revision: u64,
 }
 
 /// The load of the task that is being placed.
@@ -158,6 +160,7 @@ pub(super) struct Peaks {
     history: Arc<dyn UsageHistory>,
     has_windows: bool,
     now_s: u64,
+    revision: u64,
     series: BTreeMap<usize, Series>,
     /// By row, for the machines that have been candidates.
     machines: Vec<Option<Box<Sum>>>,
@@ -169,6 +172,7 @@ impl Peaks {
             has_windows,
             history: Arc::clone(snapshot.usage_history()?),
             now_s: 0,
+            revision: 0,
             series: BTreeMap::new(),
             machines: vec![None; snapshot.machine_count()],
         })
@@ -183,13 +187,15 @@ impl Peaks {
     /// Begins a decision, and returns the load of its task.
     pub(super) fn begin(&mut self, snapshot: &Snapshot<'_>, task: TaskId) -> TaskLoad {
         self.now_s = self.history.measured_until_s();
+        self.revision = self.history.revision();
         let Sum { load, peak_milli_cpu, .. } = self.sum(snapshot, &[task]);
         TaskLoad { volume: load.cpu_volume(), load, peak_milli_cpu }
     }
 
     #[inline]
     pub(super) fn of_machine(&mut self, snapshot: &Snapshot<'_>, row: usize) -> &Sum {
-        if self.machines[row].as_ref().is_none_or(|sum| sum.expires_s <= self.now_s) {
+        let is_outdated = |sum: &Sum| sum.expires_s <= self.now_s || sum.revision != self.revision;
+        if self.machines[row].as_deref().is_none_or(is_outdated) {
             self.machines[row] = Some(Box::new(self.sum(snapshot, snapshot.tasks_on(row))));
         }
         self.machines[row].as_ref().expect("the sum was just made")
@@ -225,7 +231,7 @@ impl Peaks {
         for sum in &mut load.milli_cpu {
             *sum += constant_milli_cpu;
         }
-        Sum { peak_milli_cpu: load.peak_milli_cpu(), load, expires_s }
+        Sum { peak_milli_cpu: load.peak_milli_cpu(), load, expires_s, revision: self.revision }
     }
 
     fn series(&mut self, number: usize) -> &Series {
@@ -235,6 +241,10 @@ impl Peaks {
             self.series.pop_first();
         }
         let series = self.series.entry(number).or_insert_with(|| Series::new(self.has_windows));
+        let revision = self.history.revision_of(number);
+        if series.revision != revision {
+            *series = Series { revision, ..Series::new(self.has_windows) };
+        }
         if series.expires_s <= self.now_s {
             series.refresh(&*self.history, number, self.now_s);
         }
@@ -300,6 +310,7 @@ mod tests {
             history: Arc::new(ThirtyHours),
             has_windows: true,
             now_s: 0,
+            revision: 0,
             series: BTreeMap::new(),
             machines: Vec::new(),
         };

@@ -12,8 +12,8 @@ use super::{Decisions, Examine, Pass};
 use crate::score::judge::Asked;
 use crate::speed::Speed;
 use crate::stage::{
-    Advice, Advising, Assignment, Place, Plan, Planner, Reclaiming, RecordedCluster, Renamed,
-    SavedPass, SavedPlace, Step, Turns,
+    Advice, Advising, Assignment, Place, Plan, Planner, QueueOrder, Reclaiming, RecordedCluster,
+    Renamed, Rota, SavedPass, SavedPlace, Step, Turns,
 };
 use crate::state::feasible;
 use crate::state::snapshot::{Placement, Snapshot};
@@ -76,6 +76,10 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         self.pass.learn(task);
     }
 
+    fn remember_turns(&mut self) {
+        self.pass.rota = (self.pass.options.queue == QueueOrder::RoundRobin).then(Rota::default);
+    }
+
     fn snapshot(&self) -> &Snapshot<'c> {
         &self.pass.snapshot
     }
@@ -127,7 +131,11 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
             return Vec::new();
         }
         let has_backlog = self.stand();
-        let queue: Option<Vec<TaskId>> = (!has_backlog).then(|| self.waiting());
+        let cell = self.pass.snapshot.cell;
+        let mut queue: Option<Vec<TaskId>> = (!has_backlog).then(|| self.waiting());
+        if let Some((rota, queue)) = self.pass.rota.as_ref().zip(queue.as_mut()) {
+            rota.sort(cell, queue);
+        }
         let Decisions { assignments, evicted, .. } = self.pass.decide_again(queue.as_deref());
         let mut steps = Vec::with_capacity(assignments.len() + evicted.len());
         let mut evicted = evicted.into_iter().peekable();
@@ -138,6 +146,9 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
                 if self.pass.requeues {
                     self.submit(task, now_ms);
                 }
+            }
+            if let Some(rota) = &mut self.pass.rota {
+                rota.serve(cell.job(by.job));
             }
             self.withdraw(by);
             steps.push(Step::Placed { task: by, row: assignment.row });
@@ -159,10 +170,14 @@ impl<'c> Place<'c> for Standing<'_, 'c> {
         let given =
             self.waiting.range(..FIRST_OWN_TURN).take_while(|_| self.turn_count >= FIRST_OWN_TURN);
         let turns = given.map(|(&turn, &task)| (task, turn)).collect();
-        SavedPlace { waiting, turns, decision_count, pass: Some(pass), ..SavedPlace::default() }
+        let (pass, rota) = (Some(pass), self.pass.rota.clone());
+        SavedPlace { waiting, turns, decision_count, pass, rota, ..SavedPlace::default() }
     }
 
     fn restore(&mut self, saved: SavedPlace, renamed: Renamed<'_>, now_ms: u64) {
+        if let Some((rota, saved)) = self.pass.rota.as_mut().zip(saved.rota) {
+            *rota = saved;
+        }
         let turns = BTreeMap::from_iter(saved.turns);
         for old in saved.waiting {
             match (renamed(old), turns.get(&old)) {

@@ -57,6 +57,8 @@ pub struct Additions {
     pub schedulers: Option<Schedulers>,
     /// Whether users take turns also where the queue is FIFO by default: under Kubernetes, and with their gangs.
     pub takes_turns: bool,
+    /// Whether a pass in which users take turns goes on with the user who is next, and not with that of the oldest task.
+    pub remembers_turns: bool,
     /// The rules of the autoscaler.
     pub autoscaling: Option<Rules>,
     /// Whether the owner calls [`Session::make_room`](crate::Session::make_room).

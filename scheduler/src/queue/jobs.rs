@@ -22,7 +22,7 @@ use super::fit::{Room, Shape, plus, times};
 use super::heads::HeadIndex;
 use super::{Discipline, Round, Schedule, Ticket, backfill};
 use crate::loss::Objective;
-use crate::stage::{Planner, Step, Victims};
+use crate::stage::{Planner, Rota, Step, Victims};
 use crate::state::accounting::Accounting;
 use crate::state::job_state::has_own_rules;
 use crate::state::snapshot::Snapshot;
@@ -127,6 +127,8 @@ pub struct JobQueue {
     pub(crate) preempts: bool,
     /// Whether a job of each user in turn starts if it fits, in the place of the discipline.
     pub(crate) takes_turns: bool,
+    /// `None` unless those turns go on from one pass to the next.
+    pub(crate) rota: Option<Rota>,
     pub(crate) schedule: Option<Arc<dyn Schedule>>,
     pub(crate) victims: Option<Arc<dyn Victims>>,
     pub(crate) objective: Option<Objective>,
@@ -181,6 +183,7 @@ impl JobQueue {
             lowest: None,
             preempts: true,
             takes_turns: false,
+            rota: None,
             schedule: None,
             victims: None,
             objective: None,

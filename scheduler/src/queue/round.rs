@@ -123,6 +123,11 @@ impl<'r, 'a, 'c> Round<'r, 'a, 'c> {
         let mut turns: Vec<_> = self.level().classes.values().flatten().collect();
         turns.sort_unstable();
         if self.queue.takes_turns {
+            if let Some(rota) = &self.queue.rota {
+                let cell = self.snapshot().cell;
+                turns
+                    .sort_by_cached_key(|turn| rota.last_turn(cell.job(self.tasks(turn.3)[0].job)));
+            }
             // Users take turns in the order of their first jobs.
             let mut users = BTreeMap::new();
             turns.sort_by_cached_key(|turn| {

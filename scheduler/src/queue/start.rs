@@ -65,6 +65,9 @@ impl<'c> Round<'_, '_, 'c> {
         self.steps.extend(tasks.iter().map(|&task| Step::Placed { task, row: row(task) }));
         self.protects_first |= self.protected() == Some(job);
         self.queue.start(snapshot, job);
+        if let Some(rota) = &mut self.queue.rota {
+            rota.serve(snapshot.cell.job(by.job));
+        }
         victims.into_iter().for_each(|task| self.requeue(task));
         self.known = Known::default();
         true

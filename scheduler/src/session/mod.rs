@@ -30,7 +30,7 @@ use self::unlimited::Unlimited;
 use crate::policy::{Additions, PassOptions, Stages};
 use crate::provision::NeedCache;
 use crate::queue::{DISCIPLINES, Forecast, Gang, JobQueue, QueueSettings, Ticket};
-use crate::stage::{Assignment, Event, Place, Planner, Preemption, Step};
+use crate::stage::{Assignment, Event, Place, Planner, Preemption, Rota, Step};
 use crate::state::snapshot::{Placement, Snapshot};
 use crate::state::view::View;
 
@@ -105,6 +105,12 @@ impl<'a, 'c: 'a> Session<'a, 'c> {
                 settings.take_turns();
             }
             self.jobs.iter_mut().for_each(|jobs| jobs.takes_turns = true);
+        }
+        if additions.remembers_turns {
+            self.placer.remember_turns();
+            if let Some(jobs) = self.jobs.as_mut().filter(|jobs| jobs.takes_turns) {
+                jobs.rota = Some(Rota::default());
+            }
         }
     }
 

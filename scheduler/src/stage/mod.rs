@@ -22,6 +22,7 @@ mod order;
 mod place;
 mod plan;
 mod roles;
+mod rota;
 mod saved;
 mod victims;
 
@@ -39,6 +40,7 @@ pub(crate) use self::place::{Place, Settings};
 pub(crate) use self::plan::Picky;
 pub use self::plan::{Assignment, PendingLimit, Plan, Step};
 pub(crate) use self::roles::{Advising, KubeSettings, Planner, Reclaiming, RecordedCluster, Turns};
+pub use self::rota::Rota;
 pub use self::saved::Renamed;
 pub(crate) use self::saved::{
     FailedGroup, SavedFailures, SavedKube, SavedLearner, SavedPass, SavedPatience, SavedPlace,

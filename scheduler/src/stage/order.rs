@@ -39,7 +39,7 @@ pub(crate) fn sort<T: Copy>(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueOrder {
     /// A task of each user in turn, so that no user waits behind another's large job (Borg §3.2).
-    /// Users take turns in the order of their first job.
+    /// Users take turns in the order of their first tasks in the queue, which a [`Rota`](super::Rota) may have sorted.
     RoundRobin,
     /// The order of submission, as in kube-scheduler's `PrioritySort`.
     Fifo,

@@ -39,6 +39,9 @@ pub(crate) trait Place<'c> {
     /// Is told that a task has arrived, in whichever queue it waits.
     fn learn(&mut self, _task: TaskId) {}
 
+    /// Begins to keep a [`Rota`](super::Rota), if users take turns.
+    fn remember_turns(&mut self) {}
+
     fn snapshot(&self) -> &Snapshot<'c>;
     fn submit(&mut self, task: TaskId, now_ms: u64);
     fn withdraw(&mut self, task: TaskId);

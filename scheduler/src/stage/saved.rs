@@ -6,6 +6,7 @@
 use cell::TaskId;
 use serde::{Deserialize, Serialize};
 
+use super::Rota;
 use crate::kube::queue::SavedPod;
 use crate::kube::{NodeIndex, PodIndex};
 use crate::state::arrivals::{Arrivals, Recent, Shape};
@@ -27,6 +28,8 @@ pub(crate) struct SavedPlace {
     pub decision_count: u64,
     pub pass: Option<SavedPass>,
     pub kube: Option<SavedKube>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rota: Option<Rota>,
 }
 
 /// What only Borg's pass has.

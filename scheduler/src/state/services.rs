@@ -57,6 +57,16 @@ pub trait UsageHistory: Debug + Send + Sync + RefUnwindSafe {
 
     /// Returns the latest measurement of a series, unless it is older than a few minutes.
     fn latest(&self, series: usize) -> Option<Used>;
+
+    /// Returns a number that rises when the past of any series changes, as it does for a task that loses its progress.
+    fn revision(&self) -> u64 {
+        0
+    }
+
+    /// Returns the [revision](Self::revision) at which the past of one series last changed.
+    fn revision_of(&self, _series: usize) -> u64 {
+        0
+    }
 }
 
 /// The services of a cell. Without these facts, each production job counts as a service.

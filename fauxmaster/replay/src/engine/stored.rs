@@ -239,6 +239,7 @@ impl From<StoredRecord> for Record {
             usage_read_us: 0,
             counted_windows: BTreeMap::new(),
             at_end_of_averages: None,
+            requeued_count: 0,
         }
     }
 }

@@ -9,7 +9,7 @@
 //! | `command`, `apply`, `checks`, `view` | the interface to controllers |
 //! | `transitions` | the changes of state |
 //! | `usage` | what a task uses at a time |
-//! | `session`, `timeline`, `services`, `stakes` | what the scheduler and its hooks are told |
+//! | `session`, `timeline`, `services`, `progress_usage`, `stakes` | what the scheduler and its hooks are told |
 //! | `books` | events, records, samples and the report, which change no decision |
 //! | `begin`, `pause`, `saved` | the first state, and the state between two stretches |
 //!
@@ -26,6 +26,7 @@ pub(crate) mod handover;
 pub(crate) mod machines;
 mod pause;
 mod pod_budgets;
+mod progress_usage;
 mod relations;
 pub(crate) mod saved;
 mod services;
@@ -143,6 +144,9 @@ pub(crate) struct Record {
     /// The collectors as they were at [`Scenario::averages_end_us`](crate::Scenario), once that time has come.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_end_of_averages: Option<Box<Collectors>>,
+    /// The number of submissions that were not the first of their task.
+    #[serde(default)]
+    pub requeued_count: u64,
 }
 
 /// What anybody may read.
@@ -368,6 +372,11 @@ impl Kernel<'_, '_> {
             if let Some(clock) = self.usage_clock(number) {
                 timeline.show_usage_clock(self.setup.life(number).key, clock);
             }
+        }
+        if let Some(usage) = self.past_usage.as_ref().and_then(|usage| usage.by_progress.as_ref())
+            && let Some(clock) = self.clock_of_past_usage(number)
+        {
+            usage.show(self.tasks.id(number), self.setup.life(number).key, clock);
         }
         if let Some(stakes) = &self.stakes {
             stakes.show(&self.setup, &self.tasks, number, self.work_of(number));

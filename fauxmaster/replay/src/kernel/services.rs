@@ -1,6 +1,7 @@
 //! The services of a replay and their past usage, as a policy sees them.
 //!
 //! The usage stands for a monitoring system: it has all that the trace measured before the present five-minute window.
+//! Of a task whose usage follows its progress, it has only what [the task has got to](super::progress_usage).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,6 +17,7 @@ use traces_model::usage::Usage;
 use traces_model::usage::job_peaks::JobPeaks;
 
 use super::Setup;
+use super::progress_usage::ProgressUsage;
 use crate::tally::CpuAndMemory;
 use crate::usage::{self, WINDOW_US};
 use crate::what_if::{original, original_job};
@@ -57,6 +59,8 @@ pub(super) struct PastUsage {
     /// For the tasks of a service whose rows have usage of their own.
     series_of_task: BTreeMap<TaskId, usize>,
     series: Vec<Series>,
+    /// The series of single tasks whose usage follows their progress. Their numbers follow those of `series`.
+    pub by_progress: Option<ProgressUsage>,
     /// The end of the last complete window.
     until_us: AtomicU64,
 }
@@ -116,7 +120,9 @@ impl PastUsage {
             }));
         }
 
+        let shows_progress = setup.scenario.usage_follows_progress && !setup.scenario.is_of_0_6;
         let mut usage = Self {
+            by_progress: history.usage.clone().filter(|_| shows_progress).map(ProgressUsage::new),
             series_of_task: BTreeMap::new(),
             measured,
             seed: setup.options.seed,
@@ -175,15 +181,25 @@ impl PastUsage {
         self.until_us.load(Ordering::Relaxed)
     }
 
+    /// Returns the number that a series has among those that follow progress, if it is one of them.
+    fn of_progress(&self, series: usize) -> Option<(&ProgressUsage, usize)> {
+        self.by_progress.as_ref().zip(series.checked_sub(self.series.len()))
+    }
+
     fn peak_within(&self, series: usize, span_us: Range<u64>) -> Option<Used> {
         if span_us.is_empty() {
             return None;
         }
-        let Series { measured, modelled, fallback } = &self.series[series];
         let used = |[milli_cpu, bytes]: [u64; 2]| Used {
             milli_cpu: milli_cpu as f32,
             bytes: bytes as f32,
         };
+        if let Some((usage, series)) = self.of_progress(series) {
+            return usage
+                .peak_within(series, &span_us)
+                .map(|peak| used([peak.milli_cpu, peak.bytes]));
+        }
+        let Series { measured, modelled, fallback } = &self.series[series];
         if let Some((peaks, usage)) = measured.as_ref().zip(self.measured.as_ref())
             && let Some(peak) = peaks.within(usage, &span_us)
         {
@@ -207,7 +223,9 @@ impl UsageHistory for PastUsage {
     }
 
     fn series_of(&self, _: &Cell, task: TaskId) -> Option<usize> {
-        self.series_of_task.get(&task).copied().or(self.series_of_job[task.job.index()])
+        let by_progress = || Some(self.series.len() + self.by_progress.as_ref()?.series_of(task)?);
+        let of_job = self.series_of_job[task.job.index()];
+        self.series_of_task.get(&task).copied().or(of_job).or_else(by_progress)
     }
 
     fn peak(&self, series: usize, hour: u64) -> Option<Used> {
@@ -221,5 +239,13 @@ impl UsageHistory for PastUsage {
 
     fn latest(&self, series: usize) -> Option<Used> {
         self.peak_within(series, self.until_us().saturating_sub(WINDOW_US)..self.until_us())
+    }
+
+    fn revision(&self) -> u64 {
+        self.by_progress.as_ref().map_or(0, ProgressUsage::revision)
+    }
+
+    fn revision_of(&self, series: usize) -> u64 {
+        self.of_progress(series).map_or(0, |(usage, series)| usage.revision_of(series))
     }
 }

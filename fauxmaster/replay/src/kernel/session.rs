@@ -115,6 +115,8 @@ fn additions(Setup { history, options, scenario, .. }: &Setup<'_>) -> Additions 
         schedulers,
         autoscaling: options.autoscaling.map(Autoscaling::rules),
         migrates: scenario.migration.is_some(),
+        remembers_turns: !scenario.is_of_0_6
+            && (!scenario.has_master_rules || scenario.has_rules_6),
         takes_turns: scenario.queueing.takes_turns,
     }
 }

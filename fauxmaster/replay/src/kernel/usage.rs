@@ -35,6 +35,17 @@ impl Kernel<'_, '_> {
         self.setup.scenario.usage_follows_progress.then(|| self.progress_clock(number))?
     }
 
+    /// Returns the clock on which a policy reads the past of such a task. The past of a waiting task ends where its wait began.
+    pub(super) fn clock_of_past_usage(&self, number: TaskNumber) -> Option<ProgressClock> {
+        let clock = self.usage_clock(number)?;
+        let (Phase::Waiting { since_us } | Phase::Starting { since_us, .. }) =
+            self.tasks[number].phase()
+        else {
+            return Some(clock);
+        };
+        Some(ProgressClock { at_us: since_us, pause_us: u64::MAX, speed: 1.0, ..clock })
+    }
+
     /// Returns when a task's present segment began in the trace; `None` unless it is a batch task with measured usage.
     fn segment_us(&self, number: TaskNumber) -> Option<u64> {
         let (history, life) = (self.setup.history, self.setup.life(number));

@@ -6,7 +6,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, serde::Deserialize)]
 #[serde(bound(deserialize = "'de: 'static"))]
 pub struct Summary {
-    /// Number of jobs.
+    /// Number of jobs. Among waits, each independent task counts as one.
     pub count: u64,
     /// Number of them whose value is only known to be at least what was observed.
     pub censored: u64,
@@ -22,13 +22,31 @@ pub struct Summary {
     pub lower_bounds: Vec<&'static str>,
 }
 
+/// A value that was observed once or several times.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Observed {
+    pub value: f64,
+    pub is_censored: bool,
+    pub count: u32,
+}
+
+impl Observed {
+    pub(crate) const fn once(value: f64, is_censored: bool) -> Self {
+        Self { value, is_censored, count: 1 }
+    }
+}
+
 impl Summary {
-    /// Summarises values, each with whether it is censored.
-    pub(crate) fn of(mut values: Vec<(f64, bool)>) -> Self {
-        values.sort_unstable_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
-        let Some(&(max, _)) = values.last() else { return Self::default() };
-        let censored = values.iter().filter(|(_, is_censored)| *is_censored).count() as u64;
-        let [median, p99] = [0.5, 0.99].map(|share| quantile(&values, share));
+    pub(crate) fn of(mut values: Vec<Observed>) -> Self {
+        values.sort_unstable_by(|a, b| {
+            a.value.total_cmp(&b.value).then(a.is_censored.cmp(&b.is_censored))
+        });
+        let Some(&Observed { value: max, .. }) = values.last() else { return Self::default() };
+        let count = values.iter().map(|it| u64::from(it.count)).sum();
+        let censored =
+            values.iter().filter(|it| it.is_censored).map(|it| u64::from(it.count)).sum();
+        let sum: f64 = values.iter().map(|it| it.value * f64::from(it.count)).sum();
+        let [median, p99] = [0.5, 0.99].map(|share| quantile(&values, count, share));
         let bounds = [
             ("mean", censored > 0),
             ("median", median.is_none()),
@@ -36,9 +54,9 @@ impl Summary {
             ("max", censored > 0),
         ];
         Self {
-            count: values.len() as u64,
+            count,
             censored,
-            mean: Some(values.iter().map(|(value, _)| value).sum::<f64>() / values.len() as f64),
+            mean: Some(sum / count as f64),
             median: median.or(Some(max)),
             p99: p99.or(Some(max)),
             max: Some(max),
@@ -51,10 +69,13 @@ impl Summary {
     }
 }
 
-fn quantile(sorted: &[(f64, bool)], share: f64) -> Option<f64> {
-    let mut survival = 1.0;
-    sorted.iter().enumerate().filter(|(_, it)| !it.1).find_map(|(before, &(value, _))| {
-        survival *= 1.0 - 1.0 / (sorted.len() - before) as f64;
+fn quantile(sorted: &[Observed], total_count: u64, share: f64) -> Option<f64> {
+    let (mut survival, mut left_count) = (1.0, total_count);
+    sorted.iter().find_map(|&Observed { value, is_censored, count }| {
+        if !is_censored {
+            survival *= 1.0 - f64::from(count) / left_count as f64;
+        }
+        left_count -= u64::from(count);
         // The product is rounded at each step.
         (1.0 - survival >= share - 1e-9).then_some(value)
     })
@@ -66,12 +87,23 @@ mod tests {
 
     #[test]
     fn censored_values_raise_quantiles_and_make_lower_bounds() {
-        let exact = Summary::of([4.0, 1.0, 3.0, 2.0].map(|value| (value, false)).into());
+        let exact =
+            Summary::of([4.0, 1.0, 3.0, 2.0].map(|value| Observed::once(value, false)).into());
         assert_eq!(exact.statistics().map(|it| it.1.unwrap()), [2.5, 2.0, 4.0, 4.0]);
         assert!(exact.lower_bounds.is_empty());
         // Survival is 3/4 after 1, and 3/4 × 1/2 after 3.
-        let some = Summary::of(vec![(1.0, false), (2.0, true), (3.0, false), (4.0, true)]);
+        let some = [(1.0, false), (2.0, true), (3.0, false), (4.0, true)];
+        let some = Summary::of(some.map(|it| Observed::once(it.0, it.1)).into());
         assert_eq!((some.median, some.censored), (Some(3.0), 2));
         assert_eq!(some.lower_bounds, ["mean", "p99", "max"]);
+    }
+
+    #[test]
+    fn a_count_is_the_same_as_repeated_values() {
+        let counted = [(1.0, false, 3), (2.0, true, 4), (3.0, false, 2), (4.0, false, 5)]
+            .map(|(value, is_censored, count)| Observed { value, is_censored, count });
+        let repeated =
+            counted.iter().flat_map(|&it| vec![Observed { count: 1, ..it }; it.count as usize]);
+        assert_eq!(Summary::of(repeated.collect()), Summary::of(counted.into()));
     }
 }

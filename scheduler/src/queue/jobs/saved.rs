@@ -11,7 +11,7 @@ use super::{Entry, JobQueue, Member, Queued};
 use crate::queue::Ticket;
 use crate::queue::calendar::Reservation;
 use crate::queue::fit::{Room, Rooms, Shape, plus};
-use crate::stage::Renamed;
+use crate::stage::{Renamed, Rota};
 use crate::state::snapshot::Snapshot;
 
 /// A [`JobQueue`], whose fields have the same names. It is part of the checkpoints of replays.
@@ -34,6 +34,8 @@ pub(crate) struct SavedQueue {
     protected: Vec<usize>,
     has_new_room: bool,
     news: Vec<(bool, Ticket)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rota: Option<Rota>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -96,6 +98,7 @@ impl JobQueue {
             protected: self.protected.values().map(|id| id.0).collect(),
             has_new_room: self.has_new_room,
             news: self.news.clone(),
+            rota: self.rota.clone(),
         }
     }
 
@@ -107,6 +110,9 @@ impl JobQueue {
         renamed: Renamed<'_>,
     ) {
         self.discipline.iter_mut().for_each(|it| it.restore(&saved.discipline));
+        if let Some((rota, saved)) = self.rota.as_mut().zip(saved.rota) {
+            *rota = saved;
+        }
         self.partitions = saved.partitions.into_iter().map(|it| it.map(partition)).collect();
         for (priority, partition) in saved.levels {
             self.levels.extend(

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use traces_model::history::History;
 
 use super::unplaceable::Unplaceable;
-use crate::metrics::collectors::jobs::Outcome;
+use crate::metrics::collectors::jobs::{EqualWaits, Outcome};
 use crate::metrics::event::Clock;
 use crate::records::{FinalState, JobRecord, interval_set, seconds};
 use crate::tally::Load;
@@ -47,12 +47,22 @@ pub(crate) struct JobLog {
     pub on_one_machine_max: u32,
     /// Ascending, and kept only for an observer who wants records.
     pub machines: Vec<u32>,
+    /// The first waits of the closed tasks that start independently of each other.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub task_waits: Vec<EqualWaits>,
 }
 
 impl JobLog {
     /// Whether it arrived after the warm-up.
     pub(crate) fn counts(&self, clock: Clock) -> bool {
         !self.is_initial && self.submitted_us >= clock.warm_us
+    }
+
+    pub(super) fn add_task_wait(&mut self, us: u64, is_over: bool) {
+        match self.task_waits.last_mut() {
+            Some(last) if (last.us, last.is_over) == (us, is_over) => last.count += 1,
+            Some(_) | None => self.task_waits.push(EqualWaits { us, is_over, count: 1 }),
+        }
     }
 
     pub(crate) fn outcome(&self, key: u64) -> Outcome {

@@ -56,6 +56,26 @@ impl Kernel<'_, '_> {
         self.setup.life(number).arrival == Arrival::ByUpdate
     }
 
+    /// Whether a task's first wait counts by itself. Otherwise its job waits once, until the first of its tasks starts.
+    fn waits_alone(&self, number: TaskNumber) -> bool {
+        !self.setup.scenario.is_of_0_6
+            && !self.has_joined_later(number)
+            && !self.setup.history.is_gang(self.tasks.id_of_version(number).job)
+    }
+
+    /// Whether the wait of a task, which ends now, is one of those in the metric of job waits.
+    fn is_wait_of_job(&mut self, number: TaskNumber, is_over: bool) -> bool {
+        let log = &self.tasks[number].log;
+        if !self.books.keeps_ledger || log.is_initial {
+            return false;
+        }
+        if self.waits_alone(number) {
+            return log.started_us.is_none();
+        }
+        (is_over || self.tasks.id(number).position == 0)
+            && self.record.jobs.of_task(&self.setup, &self.tasks, number).started_us.is_none()
+    }
+
     /// Returns for how many tasks one task counts: in a pool for its processors, and otherwise for itself.
     pub(super) fn width(&self, number: TaskNumber) -> u32 {
         u32::try_from(self.tasks[number].load.count).unwrap_or(u32::MAX)
@@ -89,10 +109,7 @@ impl Kernel<'_, '_> {
             let job = history.cell.job(self.tasks.id(number).job);
             let gang_size =
                 if history.gangs { job.tasks.len() as u64 * demand.task_count } else { 1 };
-            let is_of_job = self.books.keeps_ledger
-                && !self.tasks[number].log.is_initial
-                && (is_over || self.tasks.id(number).position == 0)
-                && self.record.jobs.of_task(&self.setup, &self.tasks, number).started_us.is_none();
+            let is_of_job = self.is_wait_of_job(number, is_over);
             self.books.watch.wait_ended(Wait {
                 demand,
                 gang_size,
@@ -195,6 +212,7 @@ impl Kernel<'_, '_> {
     fn add_to_job(&mut self, number: TaskNumber, state: FinalState) {
         let task = &self.tasks[number];
         let was_submitted = !self.has_joined_later(number);
+        let waits_alone = self.waits_alone(number);
         let width = self.width(number);
         let job = self.record.jobs.of_task(&self.setup, &self.tasks, number);
         if was_submitted {
@@ -208,6 +226,13 @@ impl Kernel<'_, '_> {
         job.evictions += task.log.evictions.saturating_mul(width);
         job.lost_us += task.log.lost_us.saturating_mul(width.into());
         job.last_us = self.now_us;
+        if waits_alone {
+            let until_us = task.log.started_us.unwrap_or(self.now_us);
+            job.add_task_wait(
+                until_us.saturating_sub(task.arrived_us),
+                task.log.started_us.is_some(),
+            );
+        }
         if was_submitted {
             // Nobody knows what an endless task needs, so that is taken to be the work that it got done.
             let undelayed_us = (self.now_us - task.log.waited_us).saturating_sub(task.log.lost_us);

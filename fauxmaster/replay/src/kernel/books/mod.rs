@@ -163,7 +163,12 @@ impl Kernel<'_, '_> {
         let Task { version, load, .. } = self.tasks[number];
         self.record.events.add_many(kind, load.count);
         match kind {
-            TaskEventKind::Submit => self.record.begun_count += load.count,
+            TaskEventKind::Submit => {
+                self.record.begun_count += load.count;
+                if self.tasks[number].phase() != Phase::Absent {
+                    self.record.requeued_count += load.count;
+                }
+            }
             TaskEventKind::Evict
             | TaskEventKind::Fail
             | TaskEventKind::Finish

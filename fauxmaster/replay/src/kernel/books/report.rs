@@ -52,8 +52,14 @@ fn count_tasks(kernel: &Kernel<'_, '_>) -> Result<TaskCounts, Unbalanced> {
             Phase::Running { .. } => counts.running += task.load.count,
         }
     }
-    let is_balanced = counts.begun == counts.ended + counts.running + counts.waiting + counts.held;
-    if is_balanced { Ok(counts) } else { Err(Unbalanced(counts)) }
+    if counts.begun != counts.ended + counts.running + counts.waiting + counts.held {
+        return Err(Unbalanced(counts));
+    }
+    if !kernel.setup.scenario.is_of_0_6 {
+        counts.begun -= kernel.record.requeued_count;
+        counts.ended -= kernel.record.requeued_count;
+    }
+    Ok(counts)
 }
 
 fn source_of_metrics<'k>(kernel: &'k Kernel<'_, '_>) -> Source<'k> {

@@ -2,11 +2,13 @@
 //!
 //! Source: Feitelson and Rudolph (JSSPP '98) for bounded slowdown.
 
+use std::collections::BTreeMap;
+
 use cell::{Band, Cell};
 use serde::{Deserialize, Serialize};
 
 use super::{Clock, Collector, Event, Metric, Scope, TaskEvent, Unit, Value, cell};
-use crate::metrics::Summary;
+use crate::metrics::summary::{Observed, Summary};
 use crate::records::{FinalState, seconds};
 
 /// Runs shorter than this count as this long in a slowdown, or they would decide every mean.
@@ -22,6 +24,9 @@ pub(crate) struct Jobs {
     pub unfinished_count: u64,
     /// Number of counted jobs that were ended at their requested time.
     pub timeout_count: u64,
+    /// By position in `outcomes`, the waits of independent tasks, unless a job's only wait is that of its outcome.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    task_waits: BTreeMap<usize, Vec<EqualWaits>>,
 }
 
 impl Collector for Jobs {
@@ -31,7 +36,8 @@ impl Collector for Jobs {
             label: "job wait",
             unit: Unit::Seconds,
             negligible: 2.0,
-            definition: "The time from a job's submission to the first start of any of its tasks.",
+            definition: "The time from submission to the first start. A gang counts once, and in any \
+                other job each task counts.",
             scope: Scope::Jobs(WAIT),
             compute: |of| of.all.jobs.distribution(of.cell, WAIT),
         },
@@ -114,7 +120,11 @@ impl Collector for Jobs {
             && job.counts(clock)
             && job.state.is_some()
         {
-            self.outcomes.push(job.outcome(key));
+            let outcome = job.outcome(key);
+            if !job.task_waits.is_empty() && job.task_waits != [outcome.first_wait()] {
+                self.task_waits.insert(self.outcomes.len(), job.task_waits.clone());
+            }
+            self.outcomes.push(outcome);
             self.timeout_count += u64::from(job.state == Some(FinalState::Timeout));
         } else if let Event::Task { what: TaskEvent::Closed(task), .. } = *event {
             let is_unfinished = !task.state.has_ended() && task.needed_us.is_some();
@@ -140,12 +150,33 @@ fn size_class(task_count: u32) -> usize {
 /// Classes of jobs by their processors, or by their GPUs in a GPU cluster, rounded up.
 pub const WIDTHS: [&str; 6] = ["0", "1", "2-9", "10-99", "100-999", "1000+"];
 
-/// Returns a job's value, and whether it is censored.
-pub(crate) type Observe = fn(&Outcome) -> (f64, bool);
+/// Adds the values of the job at a position in [`Jobs::outcomes`] to a list.
+pub(crate) type Observe = fn(&Jobs, usize, &mut Vec<Observed>);
 
-const WAIT: Observe = |job| (seconds(job.wait_us), !job.has_started);
-const COMPLETION: Observe = |job| (seconds(job.completion_us), !job.is_complete);
-const SLOWDOWN: Observe = |job| (job.slowdown(), !job.is_complete);
+const WAIT: Observe = |jobs, at, values| {
+    values.extend(jobs.waits(at).map(|EqualWaits { us, is_over, count }| Observed {
+        value: seconds(us),
+        is_censored: !is_over,
+        count,
+    }));
+};
+const COMPLETION: Observe = |jobs, at, values| {
+    let job = &jobs.outcomes[at];
+    values.push(Observed::once(seconds(job.completion_us), !job.is_complete));
+};
+const SLOWDOWN: Observe = |jobs, at, values| {
+    let job = &jobs.outcomes[at];
+    values.push(Observed::once(job.slowdown(), !job.is_complete));
+};
+
+/// Waits for a first start that are equally long, as most of those in an array are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EqualWaits {
+    pub us: u64,
+    /// Whether they ended with a start, and were not censored.
+    pub is_over: bool,
+    pub count: u32,
+}
 
 /// What the metrics need of a closed job.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -155,7 +186,7 @@ pub(crate) struct Outcome {
     pub task_count: u32,
     pub has_started: bool,
     pub is_complete: bool,
-    /// Both up to the time of censoring, if they are not over.
+    /// Until the first start and the last end of a task, or else up to the time of censoring.
     pub wait_us: u64,
     pub completion_us: u64,
     /// The completion time if no task had waited or lost work.
@@ -172,8 +203,17 @@ pub(crate) struct Outcome {
 const CHARTED_COUNT: usize = 60;
 
 impl Jobs {
+    /// Iterates over the waits of the job at a position in `outcomes`: that of a gang, or those of its independent tasks.
+    pub(super) fn waits(&self, at: usize) -> impl Iterator<Item = EqualWaits> {
+        let of_tasks = self.task_waits.get(&at);
+        let of_job = of_tasks.is_none().then(|| self.outcomes[at].first_wait());
+        of_tasks.into_iter().flatten().copied().chain(of_job)
+    }
+
     fn distribution(&self, cell: &Cell, observe: Observe) -> Value {
-        let all = Summary::of(self.outcomes.iter().map(observe).collect());
+        let mut values = Vec::with_capacity(self.outcomes.len());
+        (0..self.outcomes.len()).for_each(|at| observe(self, at, &mut values));
+        let all = Summary::of(values);
         let mut names: Vec<&str> = cell.users.iter().map(String::as_str).collect();
         names.sort_unstable();
         let position = |name: &String| names.partition_point(|it| *it < name.as_str());
@@ -220,11 +260,11 @@ impl Jobs {
         {
             return vec![(first, all.clone())].into_iter();
         }
-        let mut groups: Vec<Vec<(f64, bool)>> = Vec::new();
-        for job in &self.outcomes {
+        let mut groups: Vec<Vec<Observed>> = Vec::new();
+        for (position, job) in self.outcomes.iter().enumerate() {
             let at = key(job);
             groups.resize(groups.len().max(at + 1), Vec::new());
-            groups[at].push(observe(job));
+            observe(self, position, &mut groups[at]);
         }
         let groups = groups.into_iter().enumerate().filter(|it| !it.1.is_empty());
         Vec::from_iter(groups.map(|(at, values)| (at, Summary::of(values)))).into_iter()
@@ -237,7 +277,7 @@ impl Jobs {
     }
 
     fn fairness(&self) -> Option<f64> {
-        let users = self.grouped(|job| (job.slowdown(), false), &|job| job.user as usize, None);
+        let users = self.grouped(SLOWDOWN, &|job| job.user as usize, None);
         let means = || users.as_slice().iter().filter_map(|user| user.1.mean);
         let (sum, squares) = (means().sum::<f64>(), means().map(|it| it * it).sum::<f64>());
         (users.len() > 0).then(|| sum * sum / (users.len() as f64 * squares))
@@ -263,6 +303,10 @@ impl Jobs {
 }
 
 impl Outcome {
+    const fn first_wait(&self) -> EqualWaits {
+        EqualWaits { us: self.wait_us, is_over: self.has_started, count: 1 }
+    }
+
     pub(crate) fn slowdown(&self) -> f64 {
         (self.completion_us as f64 / self.ideal_us.max(SLOWDOWN_BOUND_US) as f64).max(1.0)
     }

@@ -53,30 +53,47 @@ impl Collector for Record {
                 0.5. Neither metric says much about a log with fewer than 100 started jobs or a \
                 mean wait below 30 s.",
             scope: Scope::Cell,
-            compute: |of| cell(rank_correlation(&pairs(of).map(|it| it.0).collect::<Vec<_>>())),
+            compute: |of| {
+                let pair = |it: Recorded| [of.all.jobs.outcomes[it.position].wait_us, it.wait_us];
+                cell(rank_correlation(&recorded(of).map(pair).collect::<Vec<_>>()))
+            },
         },
     ];
 
     fn hear(&mut self, _: &Event<'_>, _: Clock) {}
 }
 
-/// Iterates over each job's replayed and recorded wait, with whether the first is censored. A replay that ends at a time cuts
-/// both off there.
-fn pairs<'a>(of: &'a Source<'_>) -> impl Iterator<Item = ([u64; 2], bool)> + 'a {
-    of.all.jobs.outcomes.iter().filter_map(|job| {
+/// The recorded wait of a job.
+struct Recorded {
+    /// The job's position among the outcomes.
+    position: usize,
+    wait_us: u64,
+    /// Whether it lasts beyond the end of a replay that ends at a time, which cuts it off as it does the replayed wait.
+    is_cut_off: bool,
+}
+
+fn recorded<'a>(of: &'a Source<'_>) -> impl Iterator<Item = Recorded> + 'a {
+    of.all.jobs.outcomes.iter().enumerate().filter_map(|(position, job)| {
         let start = of.log.start_of(job.submitted.1)?;
         let unseen_us = if of.scenario.drains { 0 } else { start.at_us.saturating_sub(of.end_us) };
-        Some((
-            [job.wait_us, start.waited_us.saturating_sub(unseen_us)],
-            !job.has_started && unseen_us == 0,
-        ))
+        let wait_us = start.waited_us.saturating_sub(unseen_us);
+        Some(Recorded { position, wait_us, is_cut_off: unseen_us > 0 })
     })
 }
 
-fn sums(of: &Source<'_>) -> (usize, [f64; 2], bool) {
-    pairs(of).fold((0, [0.0; 2], false), |(count, sums, any), (waits, is_censored)| {
-        (count + 1, [0, 1].map(|at| sums[at] + seconds(waits[at])), any || is_censored)
-    })
+/// Returns the number of waits, the sums of the replayed and the recorded ones, and whether the first is a lower bound. A log
+/// has one start for a job, which holds for each of its independent tasks.
+fn sums(of: &Source<'_>) -> (u64, [f64; 2], bool) {
+    let (mut count, mut sums, mut is_lower_bound) = (0, [0.0; 2], false);
+    for job in recorded(of) {
+        for waits in of.all.jobs.waits(job.position) {
+            count += u64::from(waits.count);
+            sums[0] += seconds(waits.us) * f64::from(waits.count);
+            sums[1] += seconds(job.wait_us) * f64::from(waits.count);
+            is_lower_bound |= !waits.is_over && !job.is_cut_off;
+        }
+    }
+    (count, sums, is_lower_bound)
 }
 
 fn rank_correlation(waits_us: &[[u64; 2]]) -> Option<f64> {
