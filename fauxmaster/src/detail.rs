@@ -22,9 +22,14 @@ pub(crate) struct DetailArgs {
 }
 
 impl DetailArgs {
-    /// Returns the chosen detail. JSON output comes with all notes.
+    /// Returns the chosen detail. JSON output has everything.
     pub(crate) const fn detail(self, is_json: bool) -> Detail {
         if self.full || is_json { Detail::Full } else { Detail::Brief }
+    }
+
+    /// Whether the notes that even a flawless trace gets are printed.
+    pub(crate) const fn prints_routine_notes(self) -> bool {
+        self.full
     }
 }
 
@@ -58,17 +63,13 @@ impl Detail {
     }
 }
 
-/// Returns the place of a note in brief output: the totals, what was lost, other doubts, and then the notes that even a
-/// flawless table gets.
+/// Returns the place of a note in brief output: what was lost, other doubts, and then how columns were found.
 fn rank(finding: &Finding, note: Option<&Note>) -> u8 {
     use FindingKind::{
         BrokenOffFile, MissingCapacity, OrphanConstraint, OrphanMachine, SkippedRow, TitleLine,
     };
 
     match note {
-        Some(
-            Note::MachineTotals { .. } | Note::CatalogueTotals { .. } | Note::UsageTotals { .. },
-        ) => 0,
         None if matches!(finding.kind, SkippedRow | BrokenOffFile) => 1,
         None if matches!(
             finding.kind,
@@ -77,10 +78,8 @@ fn rank(finding: &Finding, note: Option<&Note>) -> u8 {
         {
             2
         }
-        Some(Note::Columns { .. } | Note::GuessedColumns { .. }) => 4,
+        Some(Note::GuessedColumns { .. }) => 4,
         Some(Note::UnreadColumns { .. }) => 5,
-        Some(Note::Clock { .. }) => 6,
-        Some(Note::Format { .. }) => 7,
         None | Some(_) => 3,
     }
 }

@@ -51,25 +51,15 @@ fn lines(trace: &Trace, policies: &[&Policy], start: Start, spelling: Spelling) 
     lines
 }
 
-/// Returns the lines of a doctor. A data frame of Python has no file that its user knows of, so its lines name no path,
-/// and leave out what only repeats the frame.
+/// Returns the lines of a doctor, without the routine notes. A data frame of Python has no file that its user knows of, so its
+/// lines name no path.
 #[must_use]
 pub fn spelled_lines(doctor: &Doctor, spelling: Spelling) -> Vec<String> {
-    let keeps_names = |mapping: &str| {
-        mapping
-            .split(',')
-            .all(|pair| pair.split_once('=').is_some_and(|(field, column)| field == column))
-    };
     let line = |finding: &Finding| {
         let (line, file) = (doctor.line(finding, spelling), &finding.example.file);
-        match finding.note() {
-            _ if !is_data_frame(file) => Some(line),
-            Some(Note::Format { .. }) => None,
-            Some(Note::Columns { mapping }) if keeps_names(mapping) => None,
-            _ => Some(line.replace(file, "data frame")),
-        }
+        if is_data_frame(file) { line.replace(file, "data frame") } else { line }
     };
-    doctor.findings.iter().filter_map(line).collect()
+    doctor.findings.iter().filter(|finding| !finding.is_routine()).map(line).collect()
 }
 
 /// Whether the Python package has written a file, to its temporary folder or to that of a study.

@@ -29,7 +29,7 @@ use warnings::{Code, Warning, problem};
 
 pub(crate) use self::fewest::is_enough;
 use crate::problems::coded;
-use crate::run::Edition;
+use crate::run::{Edition, Strictness};
 
 /// Simulated time between the pauses of a recorded history.
 const PAUSE_EVERY_US: u64 = 3_600_000_000;
@@ -75,6 +75,8 @@ pub struct Work {
     pub(crate) usage_sha256: String,
     /// The edition of the run that has read it, which defines the offered load.
     pub(crate) edition: Edition,
+    /// Whether that run has `--lenient`.
+    pub(crate) is_lenient: bool,
     survey: OnceLock<survey::Survey>,
 }
 
@@ -85,14 +87,27 @@ fn is_generated(trace: &TraceName) -> bool {
 /// Does the same as [`traces::load()`], also for a moment of a generated trace.
 ///
 /// # Errors
-/// As that does.
+/// As that does, and if its reader had to guess.
 pub fn load(trace: &str, options: ReadOptions) -> anyhow::Result<Trace> {
+    load_strictly(trace, Strictness { edition: Edition::Current, is_lenient: options.lenient })
+}
+
+/// Does the same for a run of any edition.
+pub(crate) fn load_strictly(trace: &str, strictness: Strictness) -> anyhow::Result<Trace> {
+    let is_of_0_6 = strictness.edition == Edition::V0_6;
+    let of = HistoryOptions { is_of_0_6, ..HistoryOptions::default() };
+    let loaded = load_moment(trace, ReadOptions { lenient: strictness.is_lenient }, of)?;
+    strictness.check_notes(&loaded.doctor)?;
+    Ok(loaded)
+}
+
+fn load_moment(trace: &str, options: ReadOptions, of: HistoryOptions) -> anyhow::Result<Trace> {
     let name = TraceName::new(trace);
     let Some(at) = name.options().at.as_ref().filter(|_| is_generated(&name)) else {
-        return Ok(name.load(options)?);
+        return Ok(name.load_as(options, of)?);
     };
     let over_time = Arc::new(name.with_reading(|reading| reading.at = None));
-    let work = Work::read_named(&over_time, options, HistoryOptions::default())?;
+    let work = Work::read_named(&over_time, options, of)?;
     let until_us = Reading::time_us(at, work.recording.begin_us).unwrap_or(u64::MAX);
     let mut history = Work { until_us, ..work }.into_history();
     trace.clone_into(&mut history.source);
@@ -130,6 +145,7 @@ impl Work {
             harm_limits: HarmLimits::default(),
             usage_sha256: String::new(),
             edition: Edition::Current,
+            is_lenient: false,
             survey: OnceLock::new(),
         }
     }
@@ -186,8 +202,8 @@ impl Work {
                 )
             );
             steady.from = reading.join(&steady.from);
-            let from = traces::history(&steady.from, options, HistoryOptions::default())
-                .context(trace.to_string())?;
+            let whole = HistoryOptions { is_of_0_6: of.is_of_0_6, ..HistoryOptions::default() };
+            let from = traces::history(&steady.from, options, whole).context(trace.to_string())?;
             ensure!(from.cell.kube.is_none(), NOT_DRAWN_FROM);
             let recording = steady.history(&from, length_us.unwrap_or(of.until_us));
             if recording.lives.is_empty() {
@@ -397,7 +413,7 @@ impl Work {
     /// which the replay can go on, as `paused`.
     ///
     /// # Errors
-    /// If the replay loses tasks, makes no progress or breaks an invariant.
+    /// If the replay loses tasks, makes no progress or breaks an invariant, or if its result is invalid.
     pub fn replay(
         &self,
         options: &Options,
@@ -413,6 +429,11 @@ impl Work {
         } else {
             replay_in_stretches(stretches.as_mut(), options, &self.scenario, watch, paused)?
         };
+        // A replay that its observer or a search has ended early is not taken for a result.
+        if self.scenario.probe.is_none() && !watch.is_over() {
+            let strictness = Strictness { edition: self.edition, is_lenient: self.is_lenient };
+            strictness.check_warnings(&report.warnings).map_err(Failure::Stopped)?;
+        }
         report.offered_load = match self.loads.get(&load::follows_usage(options)) {
             _ if self.rents(options) => None,
             None if self.measures_load && !watch.is_over() => Some(self.offered_load(options)?),

@@ -342,6 +342,7 @@ fn replayed(
     onlooker.meter.expect(minutes(end_us - began_us));
     let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
     let report = work.replay(options, &mut onlooker, false, None).map_err(wrong)?;
+    run.strictness().check_warnings(&onlooker.warnings(|_| false)).map_err(wrong)?;
     let notes = fauxmaster::notes::spelled_lines(
         &traces::remarks::own_findings(&work.recording),
         Spelling::Python,

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
+use cell::queue::SlurmSettings;
 use cell::{Cell, Machine};
 use serde::{Deserialize, Serialize};
 use traces_model::doctor::ReadOptions;
@@ -27,6 +28,8 @@ pub struct Reader<'a> {
     pub(crate) parents: Parents,
     /// The nodes of `--slurm-conf`, until a reader takes them.
     pub(crate) slurm_nodes: Vec<Machine>,
+    /// The settings of a `slurm.conf` that stands for the table of machines.
+    pub(crate) slurm_settings: Option<SlurmSettings>,
     /// Whether the reader looks at the type of every machine, so that none may be left bare.
     pub(crate) reads_machine_types: bool,
     /// The machines of `--catalogue` that are [left bare](History::bare_rows).
@@ -63,6 +66,7 @@ impl<'a> Reader<'a> {
             hash,
             parents: Parents::AsAsked,
             slurm_nodes: Vec::new(),
+            slurm_settings: None,
             reads_machine_types: false,
             bare_rows: Vec::new(),
             has_gpu_types: false,

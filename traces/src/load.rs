@@ -33,12 +33,16 @@ fn only_replayed() -> Problem {
 /// If the source names no format, a file cannot be read, a row or an entry is wrong (in strict
 /// reading only), or the trace has no machine or no job. The message is one line.
 pub fn load(source: &str, options: ReadOptions) -> Result<Trace, TraceError> {
-    load_source(Source::new(source), options)
+    load_source(Source::new(source), options, HistoryOptions::default())
 }
 
-pub(crate) fn load_source(source: Source, options: ReadOptions) -> Result<Trace, TraceError> {
+pub(crate) fn load_source(
+    source: Source,
+    options: ReadOptions,
+    over_time: HistoryOptions,
+) -> Result<Trace, TraceError> {
     let source = resolve(source)?;
-    let trace = load_named(&source, options)?;
+    let trace = load_named(&source, options, over_time)?;
     let mut examiner = Examiner::of(trace.doctor);
     tell_format(&mut examiner, &source);
     Ok(Trace { doctor: examiner.finish(), ..trace })
@@ -123,12 +127,16 @@ pub fn load_manifest(label: &str, bytes: &[u8], options: ReadOptions) -> Result<
     finish(&file.label, cell, Workload::All, examiner, hash)
 }
 
-fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
+fn load_named(
+    named: &Source,
+    options: ReadOptions,
+    over_time: HistoryOptions,
+) -> Result<Trace, TraceError> {
     if named.format == "scaled" && named.path.is_some() {
-        return load_scaled(named, options);
+        return load_scaled(named, options, over_time);
     }
     if let Some(part) = part::Wish::read(named) {
-        return load_part(named, part?, options);
+        return load_part(named, part?, options, over_time);
     }
     let format = formats::of(named)?;
     if format.name == manifests::recording::FORMAT.name {
@@ -155,10 +163,7 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError>
         )));
     }
     if let Some(at) = &named.reading.at {
-        return moment(
-            uncut(named, options, HistoryOptions::default(), Holding::Whole(None))?.history,
-            at,
-        );
+        return moment(uncut(named, options, over_time, Holding::Whole(None))?.history, at);
     }
     let Some(snapshot) = format.snapshot else {
         return Err(named.error(problem!(
@@ -177,7 +182,11 @@ fn load_named(named: &Source, options: ReadOptions) -> Result<Trace, TraceError>
 }
 
 /// Reads a scaled trace.
-fn load_scaled(source: &Source, options: ReadOptions) -> Result<Trace, TraceError> {
+fn load_scaled(
+    source: &Source,
+    options: ReadOptions,
+    over_time: HistoryOptions,
+) -> Result<Trace, TraceError> {
     let Derivation { arguments: copies, of } = source
         .derivation
         .as_ref()
@@ -185,7 +194,7 @@ fn load_scaled(source: &Source, options: ReadOptions) -> Result<Trace, TraceErro
     let copies = copies.parse().ok().filter(|copies| (1..=scaled::COPIES_MAX).contains(copies));
     let copies =
         copies.ok_or_else(|| source.error(format!("N is not in 1..={}", scaled::COPIES_MAX)))?;
-    let trace = load_source((**of).clone(), options)?;
+    let trace = load_source((**of).clone(), options, over_time)?;
     if trace.cell.kube.is_some() {
         return Err(source.error("a Kubernetes cluster cannot be copied"));
     }
@@ -197,8 +206,9 @@ fn load_part(
     source: &Source,
     part: part::Wish<'_>,
     options: ReadOptions,
+    over_time: HistoryOptions,
 ) -> Result<Trace, TraceError> {
-    let trace = load_source(part.of.clone(), options)?;
+    let trace = load_source(part.of.clone(), options, over_time)?;
     part.check(source, &trace.cell.machines)?;
     if trace.cell.kube.is_some() || trace.cell.jobs.iter().any(|job| job.kind == JobKind::AllocSet)
     {

@@ -78,7 +78,15 @@ impl TraceName {
     /// # Errors
     /// As that does.
     pub fn load(&self, options: ReadOptions) -> Result<Trace, TraceError> {
-        load_source(self.source.clone(), options)
+        self.load_as(options, HistoryOptions::default())
+    }
+
+    /// Does the same, with options for the history of which `--at` takes a moment.
+    ///
+    /// # Errors
+    /// As [`Self::load`].
+    pub fn load_as(&self, options: ReadOptions, of: HistoryOptions) -> Result<Trace, TraceError> {
+        load_source(self.source.clone(), options, of)
     }
 
     /// Does the same as [`history`](crate::history()).

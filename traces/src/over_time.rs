@@ -7,7 +7,7 @@ use traces_model::history::{History, HistoryOptions};
 use warnings::{Code, Problem, problem};
 
 use crate::format::Format;
-use crate::machines::catalogue::Catalogue;
+use crate::machines::catalogue::{Catalogue, demand};
 use crate::parsed::uncut;
 use crate::reading::{self, MachineForm};
 use crate::recognise::{resolve, tell_format};
@@ -78,9 +78,21 @@ pub(crate) fn read_recording(
     let builds_machines = |format: &Format| {
         format.takes_cluster && (format.name != "openb" || !reading.cluster.is_empty())
     };
+    let open_counts = |recording: &Recording| match of.is_of_0_6 {
+        true => Ok(Vec::new()),
+        false => demand::open_counts(&catalogue.types, recording),
+    };
     let mut recording;
     if formats::of(&source).is_ok_and(builds_machines) {
-        recording = read_window(source, options, of, form, holding)?;
+        recording = read_window(source.clone(), options, of, form, holding)?;
+        let counts = open_counts(&recording)?;
+        // The reader needs the machines before the jobs, from which their number follows.
+        if !counts.is_empty() {
+            drop(recording);
+            let mut with_counts = source;
+            with_counts.reading.open_counts = counts;
+            recording = read_window(with_counts, options, of, form, holding)?;
+        }
     } else {
         recording = read_window(
             source.with_reading(|reading| reading.catalogue = None),
@@ -89,14 +101,14 @@ pub(crate) fn read_recording(
             MachineForm::Complete,
             Holding::Whole(Some("{--catalogue} with this format")),
         )?;
-        let history = &mut recording.history;
-        let applied = if history.cell.kube.is_some() {
-            price_nodes(&catalogue.types, history)
+        let applied = if recording.history.cell.kube.is_some() {
+            price_nodes(&catalogue.types, &mut recording.history)
         } else {
-            catalogue.replace_machines(history, form)
+            let counts = open_counts(&recording)?;
+            catalogue.replace_machines(&mut recording.history, form, &counts)
         };
         applied.map_err(|problem| source.error(problem))?;
-        history.source = source.given;
+        recording.history.source = source.given;
     }
     catalogue.sign(&mut recording.history);
     Ok(recording)

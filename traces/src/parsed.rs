@@ -57,7 +57,7 @@ pub(crate) fn uncut(
         catalogue::keep_spare_out(&mut history);
         slurm_conf::tell_unused_nodes(&mut reader);
         // The workload of `--events` brings the settings that it was written with.
-        history.log.slurm = slurm.map(Into::into).or(history.log.slurm);
+        history.log.slurm = slurm.or(reader.slurm_settings).map(Into::into).or(history.log.slurm);
         history.doctor = reader.examiner.finish();
         history.sha256 = reader.hash.finish();
         let (files, stream) = reader.stream.map(Writer::finish).transpose()?.unzip();

@@ -31,6 +31,8 @@ pub struct Reading {
     pub tables: bool,
     /// How the machines may be stored. That is no option, and not part of the name.
     pub machine_form: MachineForm,
+    /// For each type of the catalogue, the number of machines that stands in for a missing `max`. That is no option either.
+    pub open_counts: Vec<u64>,
 }
 
 /// How a history stores its machines. A reader uses the complete form where another one does not apply.
@@ -116,6 +118,7 @@ impl Reading {
             at,
             tables,
             machine_form: _,
+            open_counts: _,
         } = self;
         let [slurm_conf, catalogue] =
             [slurm_conf, catalogue].map(|path| path.as_deref().map(escape));

@@ -57,10 +57,10 @@ impl Remarks {
         self.warnings.splice(..0, raised);
     }
 
-    /// Returns the lines that say how the table was read.
+    /// Returns how the table was read, and the warnings.
     #[must_use]
-    pub fn into_notes(self) -> Vec<String> {
-        self.notes.lines(|_| true)
+    pub fn into_parts(self) -> (Doctor, Vec<Warning>) {
+        (self.notes, self.warnings)
     }
 
     /// Adds the notes to those of a history, and returns the warnings.

@@ -43,9 +43,9 @@ use crate::kube::final_drain::LastState;
 use crate::kube::real::{self, RealScheduler};
 use crate::metered::Coverage;
 use crate::problems::{OfOption, problem_of};
-use crate::run::{Edition, Run, RunConfig};
+use crate::run::{Edition, Run, RunConfig, Strictness};
 use crate::transform::{Transform, TransformArgs, compact_transformed};
-use crate::work::{Work, is_enough};
+use crate::work::{Work, is_enough, load_strictly};
 use crate::workload::{self, Purpose};
 use crate::{Compaction, Start, kube, notes, pack, slots};
 
@@ -90,6 +90,7 @@ pub struct Setup {
     resamples: bool,
     /// The arguments that state the defaults of a packing.
     defaults: Vec<String>,
+    edition: Edition,
 }
 
 #[derive(Clone, Debug)]
@@ -195,7 +196,18 @@ impl Setup {
             Some(format!("--{}={value}", id.replace('_', "-")))
         };
         let ids = matches.ids().map(clap::Id::as_str).filter(|id| !["trace", "seed"].contains(id));
-        Ok(Self { shape, resamples, defaults: ids.filter(is_default).filter_map(stated).collect() })
+        let defaults = ids.filter(is_default).filter_map(stated).collect();
+        Ok(Self { shape, resamples, defaults, edition })
+    }
+
+    fn strictness(&self) -> Strictness {
+        let is_lenient = match &self.shape {
+            Shape::Replay(run) => return run.strictness(),
+            Shape::Pack(shape) => shape.trace.lenient,
+            Shape::Compact(shape, _) => shape.trace.lenient,
+            Shape::Inflate(shape) => shape.trace.lenient,
+        };
+        Strictness { edition: self.edition, is_lenient }
     }
 
     /// Returns the setup with the defaults that depend on the content of the trace. `custom` takes the place of the named
@@ -272,9 +284,9 @@ impl Setup {
     pub fn input_key(&self) -> String {
         match &self.shape {
             Shape::Replay(run) => run.input_key(),
-            Shape::Pack(shape) => format!("{} {}", shape.trace.lenient, self.trace()),
-            Shape::Compact(shape, _) => format!("{} {}", shape.trace.lenient, self.trace()),
-            Shape::Inflate(shape) => format!("{} {}", shape.trace.lenient, self.trace()),
+            Shape::Pack(_) | Shape::Compact(..) | Shape::Inflate(_) => {
+                format!("{:?} {}", self.strictness(), self.trace())
+            }
         }
     }
 
@@ -318,9 +330,9 @@ impl Setup {
                 work.measures_load = false;
                 Read::History(Box::new(work))
             }
-            Shape::Pack(shape) => Read::Moment(Box::new(shape.trace.load()?)),
-            Shape::Compact(shape, _) => Read::Moment(Box::new(shape.trace.load()?)),
-            Shape::Inflate(shape) => Read::Moment(Box::new(shape.trace.load()?)),
+            Shape::Pack(_) | Shape::Compact(..) | Shape::Inflate(_) => {
+                Read::Moment(Box::new(load_strictly(&self.trace(), self.strictness())?))
+            }
         }))
     }
 
@@ -343,7 +355,8 @@ impl Setup {
                     );
                     return work.check_recorded();
                 }
-                run.check_for(work, &options)
+                run.check_for(work, &options)?;
+                run.check_ahead(work, &options)
             }
             (Shape::Pack(shape), Read::Moment(trace)) => {
                 let options = shape.options(custom)?;
@@ -446,6 +459,13 @@ impl Setup {
         seed: u64,
         afresh: &dyn Fn(WithPolicy<'_>) -> anyhow::Result<Measured>,
     ) -> anyhow::Result<Measured> {
+        let afresh = |with_policy: WithPolicy<'_>| {
+            let measured = afresh(with_policy)?;
+            // Only the host knows what its policy has done wrong.
+            let of_policy = measured.warning_codes.iter().filter(|it| it.is_about_custom_policy());
+            self.strictness().check_warnings(of_policy)?;
+            anyhow::Ok(measured)
+        };
         let share = self.replay().and_then(|run| Some((run.with_seed(seed), run.fewest_machines?)));
         let (Some((run, share)), Read::History(work)) = (share, &input.0) else {
             return afresh(&mut |custom, watch| self.run(input, seed, custom, watch));

@@ -238,12 +238,15 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
 
 /// Returns what is said about the trace before the replay starts.
 fn opening_notes(args: &Arguments, run: &Run, work: &Work) -> Vec<String> {
-    let mut lines = Vec::new();
+    let (mut lines, is_full) = (Vec::new(), args.detail.prints_routine_notes());
     if !args.quiet {
-        lines =
-            args.detail.detail(args.json).notes(&traces::remarks::own_findings(&work.recording));
+        let doctor = traces::remarks::own_findings(&work.recording);
+        lines = args
+            .detail
+            .detail(args.json)
+            .notes(&doctor.only(|finding| is_full || !finding.is_routine()));
     }
-    if let Some(task_count) = work.usage_task_count() {
+    if let Some(task_count) = work.usage_task_count().filter(|_| is_full) {
         let table = if run.trace_name().traits().is_google_2011 {
             "the table `task_usage`"
         } else {

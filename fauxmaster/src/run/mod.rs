@@ -12,7 +12,8 @@
 //!
 //! - `config`: the options. `choices` and `values`: their types. `queues`: those of disciplines.
 //! - `defaults`: their defaults, which `resolve` fills in. `exported`: those that an export brings. `stored`: those of earlier
-//!   releases. `exclusions`: features that do not combine. `check`: all other refusals.
+//!   releases. `exclusions`: features that do not combine. `refusals`: guesses of readers, and invalid results.
+//!   `oversized`: jobs that can never run. `check`: all other refusals.
 //! - `settings` and `workload`: what the options mean to the engine and to the trace. `speeds`: those about speeds.
 //!   `renting`: those about machines that cost. `usage`: those about usage. `services`: spreading, deployments and failures.
 
@@ -22,7 +23,9 @@ mod config;
 mod defaults;
 mod exclusions;
 mod exported;
+mod oversized;
 mod queues;
+mod refusals;
 mod renting;
 mod resolve;
 
@@ -49,6 +52,7 @@ pub use self::defaults::{Edition, POLICY, SUSPENDING};
 pub(crate) use self::exclusions::exclude_order;
 pub use self::exclusions::{Feature, exclude, exclusion_table};
 pub use self::queues::queues;
+pub use self::refusals::Strictness;
 pub use self::resolve::is_of_google;
 use self::values::TimeArg;
 use crate::args::AccountingName;

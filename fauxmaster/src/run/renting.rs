@@ -9,11 +9,13 @@ use replay::scenario::PowerLoad;
 use scheduler::ClusterAutoscaler;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use traces::Doctor;
 use traces::input::input_path;
+use traces::remarks::Remarks;
 use traces::series::SeriesOptions;
 use traces::series::carbon::read_carbon;
 use traces::series::spot::read_spot_supply;
-use warnings::{Problem, Warning, problem};
+use warnings::{Problem, Spelling, Warning, problem};
 
 use super::exclusions::Feature;
 use super::values::TimeArg;
@@ -136,9 +138,25 @@ impl Run {
         SeriesOptions { table: self.table_options(), start: self.series_start.clone() }
     }
 
-    /// Says how the series will be read, before any replay is prepared. Errors are left to the replays.
+    /// Says what is odd about the series, before any replay is prepared.
     #[must_use]
     pub fn series_notes(&self, work: &Work) -> Vec<String> {
+        let lines = |(doctor, _)| crate::notes::spelled_lines(&doctor, Spelling::CommandLine);
+        self.series_remarks(work).flat_map(lines).collect()
+    }
+
+    /// Refuses a doubtful series and a missing assumption, before any replay is prepared.
+    pub(super) fn check_assumptions(&self, work: &Work, options: &Options) -> anyhow::Result<()> {
+        let strictness = self.strictness();
+        for (doctor, warnings) in self.series_remarks(work) {
+            strictness.check_notes(&doctor)?;
+            strictness.check_warnings(&warnings)?;
+        }
+        Ok(strictness.check_warnings(&self.assumptions(work, options))?)
+    }
+
+    /// Reads the series for their notes and warnings. Errors are left to the replays.
+    fn series_remarks(&self, work: &Work) -> impl Iterator<Item = (Doctor, Vec<Warning>)> {
         let (history, reading) = (&work.recording, self.series_options());
         let of_carbon = self
             .carbon_source()
@@ -147,11 +165,7 @@ impl Run {
             .spot_series
             .as_ref()
             .and_then(|path| Some(read_spot_supply(path, history, &reading).ok()?.1));
-        of_carbon
-            .into_iter()
-            .chain(of_spot)
-            .flat_map(traces::remarks::Remarks::into_notes)
-            .collect()
+        of_carbon.into_iter().chain(of_spot).map(Remarks::into_parts)
     }
 
     /// Returns a hash of the files of the series, if there are any.
@@ -189,6 +203,10 @@ impl Run {
                 )
             ),
         }
+        let any_hook = options.policy.hooks().and_then(|hooks| hooks.first_of(&["provision"]));
+        let idle_hook = any_hook.filter(|_| hook.is_none());
+        let warning = idle_hook.map(|hook| Warning::HookWithoutMarket { hook: hook.to_owned() });
+        self.strictness().check_warnings(&warning)?;
         ensure!(
             self.spot_rate.is_none() && self.spot_series.is_none()
                 || renter.is_some()
@@ -268,8 +286,15 @@ impl Run {
             }
             scenario.spot_supply = std::sync::Arc::new(all.into_iter().collect());
         }
-        let (rents, has_market) =
-            (work.rents(options), self.spot_rate.is_some() || self.spot_series.is_some());
+        let assumptions = self.assumptions(work, options);
+        work.warnings.extend(assumptions);
+        Ok(())
+    }
+
+    /// Returns what a replay has to assume about the machines' terms, because nothing states it.
+    fn assumptions(&self, work: &Work, options: &Options) -> Vec<Warning> {
+        let rents = self.autoscaler.is_some() || work.provision_hook(options).is_some();
+        let has_market = self.spot_rate.is_some() || self.spot_series.is_some();
         let all_terms = work.distinct_terms();
         let has_terms = |is_so: fn(&Terms) -> bool| all_terms.iter().any(is_so);
         let doubts = [
@@ -286,8 +311,6 @@ impl Run {
                 Warning::MachinesWithoutPrice,
             ),
         ];
-        work.warnings
-            .extend(doubts.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)));
-        Ok(())
+        doubts.into_iter().filter_map(|(applies, warning)| applies.then_some(warning)).collect()
     }
 }

@@ -55,7 +55,12 @@ impl Run {
                     .measure_work_on(machine_type, &mut work.recording)
                     .of_option("speeds-relative-to")?;
             }
+            let known_count = work.warnings.len();
             work.set_speeds(table).of_option("speeds")?;
+            let checked = self.strictness().check_warnings(&work.warnings[known_count..]);
+            checked.map_err(|cause| {
+                problem!("{file}: {cause}", file = self.speeds.join(", "), cause)
+            })?;
             work.recording.end_us = work.recording.end_us.min(self.until_us());
         }
         Ok(work)

@@ -11,7 +11,7 @@ use traces::reading::MachineForm;
 use traces::remarks::take_doubts;
 use traces::stream::{Holding, Sizes};
 use traces::{ReadOptions, TraceError};
-use warnings::Warning;
+use warnings::{Problem, Warning};
 
 use super::choices::{AveragesEnd, ChildrenName};
 use super::defaults::WARM_UP;
@@ -75,7 +75,8 @@ impl Run {
         let _display = Display::begin("reading the trace");
         let read = |form| {
             let mut work = Work::read_as(&self.trace_name, options, of, form, holding)?;
-            work.edition = self.edition;
+            (work.edition, work.is_lenient) = (self.edition, self.lenient);
+            self.strictness().check_notes(&work.recording.doctor)?;
             anyhow::Ok(work)
         };
         if self.pools() {
@@ -83,9 +84,23 @@ impl Run {
         }
         let work = read(form)?;
         let mut work = self.add_usage(self.add_speeds(work)?, sizes)?;
+        self.check_inputs(&work)?;
         work.warnings.extend(take_doubts(&mut work.recording.doctor));
         work.warnings.extend(crate::notes::newer_release(&work.recording.cell));
         Ok(work)
+    }
+
+    /// Refuses the guesses and the missing assumptions that the work has noted so far.
+    fn check_inputs(&self, work: &Work) -> Result<(), Problem> {
+        self.strictness().check_notes(&work.recording.doctor)?;
+        self.strictness().check_warnings(&work.warnings)
+    }
+
+    /// Refuses the inputs that [`Run::prepare`] would refuse, without preparing the work.
+    pub(crate) fn check_ahead(&self, work: &Work, options: &Options) -> anyhow::Result<()> {
+        let run = self.settled(work, &options.policy)?;
+        run.check_assumptions(work, options)?;
+        run.oversized(work).map(drop)
     }
 
     /// Returns an option that needs the whole trace in memory, if the run has one.
@@ -170,6 +185,7 @@ impl Run {
                     || self.models_usage()
                     || self.autoscaling().is_some()
                     || self.option_that_needs_usage().is_some()),
+            is_of_0_6: self.edition == Edition::V0_6,
         }
     }
 
@@ -245,6 +261,7 @@ impl Run {
         }
         self.check_for(work, options)?;
         self.hold_if_needed(work, &options.policy)?;
+        self.leave_out_oversized(work)?;
         self.warn(work);
         self.change(work, options.seed)?;
         self.open_pools(work, options)?;
@@ -257,6 +274,7 @@ impl Run {
             self.edition == Edition::Current && work.survey().limited_count > 0;
         work.harm_limits = self.harm_limits();
         self.add_renting(work, options)?;
+        self.check_inputs(work)?;
         if self.schedulers.is_some() {
             work.recording.split_beside_gangs();
         }

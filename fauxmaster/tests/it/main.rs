@@ -38,6 +38,7 @@ mod program;
 mod queueing;
 mod random_cluster;
 mod recorded_logs;
+mod refusals;
 mod regressions;
 mod replay;
 mod run_config;

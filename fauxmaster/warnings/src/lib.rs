@@ -6,6 +6,7 @@
 //! - `warning`: the variants. `sentences`: the sentence of each variant.
 //! - `note`: the same for a [`Note`], which says how a file was read.
 //! - `problem`: the same for an error, a [`Problem`], whose sentence stands where the error arises.
+//! - `refusal`: the notes and warnings that end a run, as errors.
 //! - `words`: fills a sentence in, with options spelled for a front end.
 //! - `merged`: says each warning of several runs once.
 //! - [`stored`]: recognises the sentences that earlier versions stored without codes.
@@ -13,6 +14,7 @@
 mod merged;
 mod note;
 mod problem;
+mod refusal;
 mod sentences;
 pub mod stored;
 mod warning;

@@ -17,6 +17,12 @@ impl Warning {
             Self::TasksNeverArrived { .. } => {
                 "{count:task} never arrived, because jobs before them have not ended"
             }
+            Self::UnplaceableTasks { left_out_job_count: Some(_), has_more: true, .. } => {
+                "the replay leaves out {left_out_job_count:job} that not even the empty cell holds: {names} and others"
+            }
+            Self::UnplaceableTasks { left_out_job_count: Some(_), .. } => {
+                "the replay leaves out {left_out_job_count:job} that not even the empty cell holds: {names}"
+            }
             Self::UnplaceableTasks { are_gangs: true, has_more: true, .. } => {
                 "the cell is too small for the gangs of {count:task}: {names} and others"
             }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::note::Note;
 
-/// A reason to read the results of a run with care.
+/// A reason to read the results of a run with care. Some of them [end the run](Warning::refusal).
 ///
 /// In JSON, a warning is an object with its fields and its `code`, which is the variant's name in snake case. Stored results
 /// and users' scripts have these names, so never rename a variant or a field, and give a new field a default.
@@ -37,6 +37,9 @@ pub enum Warning {
         has_more: bool,
         /// Whether the tasks of a job have to start together.
         are_gangs: bool,
+        /// The number of their jobs, if these are left out of the replay. `names` then has jobs.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        left_out_job_count: Option<u64>,
     },
     /// Omega's schedulers gave up on jobs.
     JobsAbandoned {

@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn a_warning_with_a_note_is_spelled_and_stored_whole() {
         let [column, field, pasteable] = ["<field> {x}", "carbon.time", "x"].map(str::to_owned);
-        let note = Note::DayNumbers { column, field, pasteable };
+        let note = Note::DayNumbers { column, field, pasteable, duration: None };
         let warning = Warning::TableDoubt { file: "c.csv".to_owned(), note };
 
         let text = warning.text(Spelling::Python);

@@ -88,6 +88,12 @@ impl Finding {
         self.note().is_none()
     }
 
+    /// Whether it is a [routine note](Note::is_routine), which is printed only on request.
+    #[must_use]
+    pub fn is_routine(&self) -> bool {
+        self.note().is_some_and(Note::is_routine)
+    }
+
     /// Returns the stable code of the finding's note, or the name of its kind if it counts something.
     #[must_use]
     pub fn code(&self) -> String {

@@ -124,7 +124,7 @@ pub(crate) fn kinship(
 
 /// Reads the history. That of short tables has parents, whatever the options say.
 pub(crate) fn history(reader: &mut Reader<'_>, tables: &Tables) -> Result<History, TraceError> {
-    let HistoryOptions { until_us, follows_parents, reads_usage } = reader.options;
+    let HistoryOptions { until_us, follows_parents, reads_usage, .. } = reader.options;
     let is_long = |us: TimeUs| us.saturating_sub(BEGIN_US) > reader.holding.sizes().whole_us;
     let may_stream = !reader.holding.is_whole() && reader.source.path.is_some();
     let writer = reader.writer_if(may_stream && is_long(until_us) && is_long(tables.last_us()));

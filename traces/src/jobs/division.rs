@@ -6,13 +6,15 @@ use cell::Capacity;
 
 use super::mixed_nodes::WholeNodes;
 use super::read::JobRow;
-use super::span::{self, Amounts, Part, Sizes};
+use super::span::{self, Amounts, CPU, GPU, Part, Sizes};
 use super::unequal_nodes;
 
 /// Divides the jobs of one table.
 pub(super) struct Divider {
     /// Whether a job that is larger than a node spans nodes.
     pub(super) spans: bool,
+    /// Whether it does so even if it states its nodes, or if only its memory or disk is too large.
+    pub(super) splits_all: bool,
     pub(super) whole_nodes: WholeNodes,
 }
 
@@ -46,12 +48,14 @@ impl Divider {
             if let Some(uneven) = unequal_nodes::among(request, job.nodes.into(), sizes) {
                 return uneven;
             }
-            // The nodes of --cluster may be smaller than the recorded ones.
-            if even.iter().all(|part| Part::count_all(&span::by_nodes(part.each, sizes)) == 1) {
+            let is_one = |part: &Part| Part::count_all(&span::by_nodes(part.each, sizes)) == 1;
+            if !self.splits_all || even.iter().all(is_one) {
                 return even;
             }
         }
-        span::by_nodes(request, if self.spans { sizes } else { &[] })
+        let devices = Part { count: 1, each: [request[CPU], 0, request[GPU], 0] };
+        let may_split = self.splits_all || !job.states_nodes && devices.holder_count(sizes) == 0;
+        span::by_nodes(request, if self.spans && may_split { sizes } else { &[] })
     }
 
     /// Returns another division if the `usual` one suffers from nodes that were divided by GPU type.

@@ -105,6 +105,7 @@ fn stated(
 ) -> Result<Vec<Machine>, TraceError> {
     let source = reader.source;
     if table.is_none()
+        && source.reading.slurm_conf.is_none()
         && machine_table::choices(reader)?.iter().any(|it| it.field.starts_with("machine."))
     {
         return Err(source.error(problem!(

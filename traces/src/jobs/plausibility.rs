@@ -21,8 +21,11 @@ pub(super) struct Columns {
     /// What to say if the arrivals look like day numbers; `None` if their unit is stated.
     pub(super) day_number_advice: Option<Note>,
     pub(super) requested: Option<String>,
-    /// The column of the durations, if it is in a workbook and nothing states its unit.
-    pub(super) workbook_duration: Option<String>,
+    /// Whether nothing states the unit of that column.
+    pub(super) has_bare_limits: bool,
+    /// The column of the durations, if nothing states its unit.
+    pub(super) bare_duration: Option<String>,
+    pub(super) is_of_workbook: bool,
 }
 
 const ZERO_DATES: &str = "jobs with a time of 0 among dates, taken as no time";
@@ -69,12 +72,19 @@ pub(super) fn check(jobs: &mut Jobs, columns: &Columns, examiner: &mut Examiner)
     if columns.has_ids {
         count_repeated_rows(jobs, examiner);
     }
-    let (rows, Columns { day_number_advice, requested, workbook_duration, .. }) =
-        (&jobs.rows, columns);
+    let (rows, Columns { day_number_advice, requested, bare_duration, .. }) = (&jobs.rows, columns);
+    let in_days = || bare_duration.as_deref().filter(|_| has_days(rows));
+    let mut day_numbers = day_number_advice.clone().filter(|_| has_day_numbers(rows));
+    if let Some(Note::DayNumbers { duration, .. }) = &mut day_numbers {
+        *duration = in_days().map(pasteable);
+    }
     let doubts = [
-        day_number_advice.clone().filter(|_| has_day_numbers(rows)),
-        requested.as_ref().and_then(|column| overrun_limits(rows, column)),
-        workbook_duration.as_ref().and_then(|column| durations_in_days(rows, column)),
+        day_numbers,
+        requested.as_ref().and_then(|column| overrun_limits(rows, column, columns.has_bare_limits)),
+        columns.is_of_workbook.then(in_days).flatten().map(|column| Note::DurationsInDays {
+            column: column.to_owned(),
+            pasteable: pasteable(column),
+        }),
         lead_in(rows),
     ];
     doubts.into_iter().flatten().for_each(|note| examiner.tell(&jobs.file, note));
@@ -120,16 +130,16 @@ fn has_day_numbers(rows: &JobRows) -> bool {
     times().min().zip(times().max()).is_some_and(|(first, last)| look_like_day_numbers(first, last))
 }
 
-/// Warns if most durations are under ten seconds and some have fractions. pandas writes a duration to a workbook in days.
-fn durations_in_days(rows: &JobRows, column: &str) -> Option<Note> {
+/// Whether most durations are under ten seconds and some have fractions. pandas writes a duration to a workbook in days.
+fn has_days(rows: &JobRows) -> bool {
     let durations = || rows.iter().filter_map(|job| job.duration);
     let are_short = durations().filter(|&us| us < 10 * SECOND_US).count() * 2 > durations().count();
-    (are_short && durations().any(|us| us % SECOND_US != 0))
-        .then(|| Note::DurationsInDays { column: column.to_owned(), pasteable: pasteable(column) })
+    are_short && durations().any(|us| us % SECOND_US != 0)
 }
 
-/// Warns if four of five jobs that finished ran a tenth longer than their limits.
-fn overrun_limits(rows: &JobRows, column: &str) -> Option<Note> {
+/// Warns if four of five jobs that finished ran a tenth longer than their limits. In a tiny table that may be meant, unless
+/// they ran many times as long.
+fn overrun_limits(rows: &JobRows, column: &str, is_bare: bool) -> Option<Note> {
     let pairs =
         || rows.iter().filter(|it| !it.has_failed).filter_map(|it| it.duration.zip(it.requested));
     let beyond = |factor: u64| {
@@ -143,6 +153,7 @@ fn overrun_limits(rows: &JobRows, column: &str) -> Option<Note> {
         column: column.to_owned(),
         pasteable: pasteable(column),
         likely_unit: unit.to_owned(),
+        is_unit_unclear: is_bare && (count >= 5 || beyond(10) * 2 > all),
     })
 }
 

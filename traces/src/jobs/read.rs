@@ -86,6 +86,8 @@ pub struct Jobs {
     pub(crate) gpus_in: GpuColumn,
     /// Whether a job that is larger than a node spans nodes.
     pub(crate) spans: bool,
+    /// The fields that the user leaves out with `FIELD=-`.
+    ignored_fields: Vec<usize>,
 }
 
 /// Lists the files of a table that is a folder. Spark and Arrow begin the names of their own files with `_`.
@@ -119,7 +121,13 @@ impl Jobs {
             extra_columns: ExtraRows::default(),
             gpus_in: Preset::PLAIN.gpus_in,
             spans,
+            ignored_fields: Vec::new(),
         }
+    }
+
+    /// Whether the user leaves a field out.
+    pub(crate) fn ignores(&self, field: usize) -> bool {
+        self.ignored_fields.contains(&field)
     }
 
     pub(crate) fn place(&self, job: &JobRow) -> Place {
@@ -175,6 +183,10 @@ impl Jobs {
             let mut jobs =
                 Self { gpus_in: preset.gpus_in, ..Self::new(name.clone(), preset.spans) };
             jobs.files = files.iter().map(|it| it.label.clone()).collect();
+            let is_ignored = |&field: &usize| {
+                user.iter().any(|choice| choice.field == FIELDS[field].name && choice.column == "-")
+            };
+            jobs.ignored_fields = (0..FIELDS.len()).filter(is_ignored).collect();
             let mut columns = plausibility::Columns::default();
             for (file, number) in files.iter().zip(0..) {
                 columns = jobs.add_file((file, number), preset, (&user, order), examiner)?;
@@ -245,7 +257,9 @@ impl Jobs {
                 START
             }),
             requested: named(REQUESTED, has(REQUESTED)),
-            workbook_duration: named(DURATION, mapping.lacks_unit(DURATION) && file.is_workbook()),
+            has_bare_limits: mapping.has_bare_numbers(REQUESTED),
+            bare_duration: named(DURATION, mapping.lacks_unit(DURATION)),
+            is_of_workbook: file.is_workbook(),
         };
         let jobs = self;
         jobs.has_ids = has(ID);
@@ -373,6 +387,7 @@ impl Jobs {
         } else if bounds[1] < tasks {
             return Err(wrong(MAX_TASKS, "is below the job's number of tasks"));
         }
+        let nodes = count(NODES)?;
         Ok(JobRow {
             kind: self.kinds.number(mapping.name(records, KIND).as_deref()),
             bounds: Some(bounds).filter(|it| it[0] < it[1]),
@@ -396,7 +411,8 @@ impl Jobs {
             milli_gpu: amount(GPU)?.unwrap_or(0),
             disk: amount(DISK)?.unwrap_or(0),
             tasks,
-            nodes: count(NODES)?.unwrap_or(1).max(1),
+            nodes: nodes.unwrap_or(1).max(1),
+            states_nodes: nodes.is_some_and(|count| count > 0),
             is_gang,
             per_machine: count(PER_MACHINE)?.unwrap_or(0),
             priority,

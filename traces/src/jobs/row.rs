@@ -50,6 +50,8 @@ pub struct JobRow {
     pub tasks: u32,
     /// The number of nodes that it asks for.
     pub nodes: u32,
+    /// Whether the table states that number.
+    pub(crate) states_nodes: bool,
     /// `None`: only the parts of a job that spans nodes start together.
     pub(crate) is_gang: Option<bool>,
     /// Most tasks on one machine; 0 for any number.
@@ -93,6 +95,7 @@ impl JobRow {
             disk: 0,
             tasks: 1,
             nodes: 1,
+            states_nodes: false,
             is_gang: None,
             per_machine: 0,
             priority: priority_of(Band::Production),

@@ -93,8 +93,9 @@ pub(crate) fn of_cluster(reader: &mut Reader<'_>) -> Result<Option<Vec<Machine>>
             || machines.iter().chain(listed).any(has_partition_or_feature);
         let form =
             if needs_attributes { MachineForm::Complete } else { source.reading.machine_form };
-        reader.bare_rows =
-            catalogue.add_to(&mut machines, form).map_err(|problem| source.error(problem))?;
+        reader.bare_rows = catalogue
+            .add_to(&mut machines, form, &source.reading.open_counts)
+            .map_err(|problem| source.error(problem))?;
     }
     Ok(source.reading.states_machines().then_some(machines))
 }

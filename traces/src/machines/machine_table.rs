@@ -21,8 +21,8 @@ use crate::job_fields::{self, BESIDE_JOBS};
 use crate::machines::offer::{self, Offer, add_spare};
 use crate::machines::slurm_conf::{self, listings};
 use crate::machines::{
-    COUNT_MAX, add_alike, add_node, features, gpu_types, gpus_of_a_node, join_partition, set_type,
-    split, summary,
+    COUNT_MAX, Partitions, add_alike, add_node, features, gpu_types, gpus_of_a_node,
+    join_partition, set_type, split, summary,
 };
 
 pub(crate) const SCHEMA: Schema = Schema {
@@ -91,7 +91,7 @@ const BOOT: usize = 12;
 pub(crate) const IDLE: usize = 13;
 pub(crate) const PEAK: usize = 14;
 const SPOT: usize = 15;
-const MAX: usize = 16;
+pub(crate) const MAX: usize = 16;
 pub(crate) const GPU_TYPE: usize = 17;
 
 /// Most bytes of a machine's name, type or list of features. Our own limit: each of a million machines has a copy.
@@ -162,9 +162,8 @@ pub(crate) fn read_rows(
     table.report_columns(examiner);
     if table.mapping.layout.is_none() {
         table.report_likely_columns(examiner, |_| true);
-    } else if !table.mapping.has(NAME) {
-        examiner.tell(&file.label, Note::RepeatedNodes { command: listings::COMMAND.to_owned() });
     }
+    let lacks_names = table.mapping.layout.is_some() && table.mapping.is_open(NAME);
 
     let mut inventory = Inventory::default();
     table.for_each(examiner, |records, mapping, examiner| {
@@ -176,6 +175,9 @@ pub(crate) fn read_rows(
             file: file.label.to_string(),
             problem: problem.into(),
         });
+    }
+    if lacks_names && Partitions::of(&inventory.machines).count() > 1 {
+        examiner.tell(&file.label, Note::RepeatedNodes { command: listings::COMMAND.to_owned() });
     }
     Ok(inventory.machines)
 }

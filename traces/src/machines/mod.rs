@@ -74,6 +74,10 @@ impl<'a> Partitions<'a> {
         Self { members }
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.members.len()
+    }
+
     pub(crate) fn is_one_pool(&self) -> bool {
         self.members.keys().all(|name| name.is_empty())
     }

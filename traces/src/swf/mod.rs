@@ -422,7 +422,7 @@ impl Log {
         if u64::from(task_count) > self.processor_count {
             note(
                 FindingKind::UnlikelyAmount,
-                "it needs more processors than there are, and waits forever",
+                "it needs more processors than there are, and can never run",
             );
         }
         let run = line.run(&mut note);

@@ -12,8 +12,12 @@ use traces_model::submissions::Run;
 
 use crate::testing::{STRICT, history_of, notes, work_us};
 
-const OPEN_LOOP: HistoryOptions =
-    HistoryOptions { until_us: u64::MAX, follows_parents: false, reads_usage: false };
+const OPEN_LOOP: HistoryOptions = HistoryOptions {
+    until_us: u64::MAX,
+    follows_parents: false,
+    reads_usage: false,
+    is_of_0_6: false,
+};
 
 fn with_reader<T>(read: impl FnOnce(&mut Reader<'_>) -> T) -> T {
     // The READMEs count waits from the submission.

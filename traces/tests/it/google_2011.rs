@@ -46,7 +46,7 @@ fn forgetting_parents_gives_the_history_that_is_built_without_them() {
     }
     let built = builder.finish("", until_us);
     let [with, without] = [true, false].map(|follows_parents| {
-        let of = HistoryOptions { until_us, follows_parents, reads_usage: false };
+        let of = HistoryOptions { until_us, follows_parents, ..HistoryOptions::default() };
         traces::history("google-2011-4h", STRICT, of).unwrap()
     });
     assert!(with.lives.iter().any(|it| matches!(it.arrival, Arrival::FromParent { .. })));

@@ -33,13 +33,22 @@ pub enum Note {
     /// Which columns are not read.
     UnreadColumns { columns: Vec<String> },
     /// An unread column looks like a field that the table lacks. `choice` is what follows `FIELD=` in `--columns`.
-    LikelyColumn { column: String, field: String, choice: String, other_columns: Vec<String> },
-    /// Two columns fit one field, and differ. `pasteable` is about the other column.
+    LikelyColumn {
+        column: String,
+        field: String,
+        choice: String,
+        other_columns: Vec<String>,
+        #[serde(default)]
+        is_amount: bool,
+    },
+    /// Two columns fit one field, and differ. `pasteable` is about the other column, and `own_pasteable` about the one that is read.
     RivalColumn {
         column: String,
         other_column: String,
         field: String,
         pasteable: String,
+        #[serde(default)]
+        own_pasteable: String,
         is_amount: bool,
     },
     /// The unit in a header is not understood.
@@ -57,8 +66,14 @@ pub enum Note {
     SeveralValues { column: String, values: Vec<String>, has_more_values: bool, choice: String },
     /// The row below the header holds the units.
     RowOfUnits,
-    /// Times in seconds look like a spreadsheet's dates.
-    DayNumbers { column: String, field: String, pasteable: String },
+    /// Times in seconds look like a spreadsheet's dates. `duration` is pasteable, and names a column that then seems to have days.
+    DayNumbers {
+        column: String,
+        field: String,
+        pasteable: String,
+        #[serde(default)]
+        duration: Option<String>,
+    },
     /// Durations in seconds look like days.
     DurationsInDays { column: String, pasteable: String },
     /// A size of memory is too large for its usual unit.
@@ -84,6 +99,8 @@ pub enum Note {
         column: String,
         pasteable: String,
         likely_unit: String,
+        #[serde(default)]
+        is_unit_unclear: bool,
     },
     /// The table begins with a long, nearly empty period.
     LeadIn { hours: u64, arrival_count: usize },
@@ -198,8 +215,6 @@ pub enum Note {
     IgnoredSlurmParameters { parameters: Vec<String> },
     /// Other parameters are not read.
     UnreadSlurmParameters { parameters: Vec<String> },
-    /// A `slurm.conf` was given as a table of machines.
-    UnreadSlurmSettings,
     /// Keys in the lines of nodes are not read.
     IgnoredNodeKeys { keys: Vec<String> },
     /// The nodes of a `slurm.conf` are not read.
@@ -269,7 +284,25 @@ impl Note {
         self.code_and_values().0
     }
 
-    /// Whether the note says that amounts or rules may be read wrongly. A replay makes a warning of such a note.
+    /// Whether even a flawless file gets the note, which only states its format, its columns or its totals.
+    #[must_use]
+    pub const fn is_routine(&self) -> bool {
+        matches!(
+            self,
+            Self::Format { .. }
+                | Self::Columns { .. }
+                | Self::Clock { .. }
+                | Self::UsageTotals { .. }
+                | Self::MachineTotals { .. }
+                | Self::CatalogueTotals { .. }
+                | Self::NodesAsMachines { .. }
+                | Self::SlurmSettings { .. }
+                | Self::RecordedObjects { .. }
+        )
+    }
+
+    /// Whether the note says that amounts or rules may be read wrongly. A replay makes a warning of such a note, unless it
+    /// is [refused](Note::refusal) for it.
     #[must_use]
     pub const fn is_doubt(&self) -> bool {
         matches!(

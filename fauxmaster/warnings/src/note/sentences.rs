@@ -38,9 +38,12 @@ impl Note {
                 "; to choose one, add {--columns=<choice>}",
             ],
             Self::RowOfUnits => &["the row below the header is read as the columns' units"],
-            Self::DayNumbers { .. } => &[
-                "the times of `{column}` are read as seconds, but look like a spreadsheet's day numbers; for those, add \
-                 {--columns=<field>=<pasteable>:serial}",
+            Self::DayNumbers { duration, .. } => &[
+                "the times of `{column}` are read as seconds, but look like a spreadsheet's day numbers; for those, add ",
+                match duration {
+                    Some(_) => "{--columns=<field>=<pasteable>:serial,duration=<duration>:d}",
+                    None => "{--columns=<field>=<pasteable>:serial}",
+                },
             ],
             Self::DurationsInDays { .. } => &[
                 "the values of `{column}` are read as seconds, but look like days; for days, add \
@@ -244,9 +247,6 @@ impl Note {
                 &["ignored, though they bear on scheduling: {parameters}"]
             }
             Self::UnreadSlurmParameters { .. } => &["unread parameters: {parameters}"],
-            Self::UnreadSlurmSettings => {
-                &["only its nodes are read; {--slurm-conf} also reads its settings"]
-            }
             Self::IgnoredNodeKeys { .. } => &["ignored keys of nodes: {keys}"],
             Self::UnreadSlurmNodes => &["its nodes are not read, because the trace has its own"],
             Self::OnlyNodeFeatures { has_gpu_types, .. } => &[

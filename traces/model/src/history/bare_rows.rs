@@ -1,6 +1,6 @@
 //! Spare machines of a catalogue that are stored without their attributes.
 //!
-//! A catalogue has a hundred machines of each type, and their attributes take most of its memory. In a
+//! A catalogue has at least a hundred machines of each type, and their attributes take most of its memory. In a
 //! bare history only the first spare machine of a type has them. That machine is the *model*
 //! of the *bare* rows that follow it.
 

@@ -43,11 +43,14 @@ pub struct HistoryOptions {
     pub follows_parents: bool,
     /// Whether what tasks used is read, if the trace says it. The table is large.
     pub reads_usage: bool,
+    /// Whether the trace is read as for a stored run of release 0.6: any job that is larger than a node is split, a type
+    /// without `max` has 100 machines, and a `slurm.conf` that stands for a table of machines gives no settings.
+    pub is_of_0_6: bool,
 }
 
 impl Default for HistoryOptions {
     fn default() -> Self {
-        Self { until_us: u64::MAX, follows_parents: true, reads_usage: false }
+        Self { until_us: u64::MAX, follows_parents: true, reads_usage: false, is_of_0_6: false }
     }
 }
 

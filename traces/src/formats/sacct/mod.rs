@@ -19,6 +19,7 @@ use traces_tables::rows::rounded;
 use warnings::{GpuColumn, Note};
 
 use crate::format::{Format, Probe};
+use crate::job_fields::ID;
 use crate::jobs::{self, Extra, JobRow, Jobs, Preset, components};
 use crate::machines::gres;
 
@@ -105,7 +106,7 @@ fn adjust(job: &mut JobRow, extra: &mut Extra<'_>) -> Result<bool, TraceError> {
             "cpu" if job.milli_cpu.unwrap_or(0) == 0 => {
                 job.milli_cpu = Some(u64::from(count()?) * 1000)
             }
-            "node" if job.nodes == 1 => job.nodes = count()?.max(1),
+            "node" if job.nodes == 1 => (job.nodes, job.states_nodes) = (count()?.max(1), true),
             "mem" if job.ram.is_none() => {
                 job.ram = Some(bytes(value).ok_or_else(|| wrong(column))?)
             }
@@ -211,7 +212,7 @@ fn gpus_in(list: &str, node_count: u32) -> Option<u64> {
 }
 
 fn finish(jobs: &mut Jobs, examiner: &mut Examiner) {
-    if !jobs.has_ids {
+    if !jobs.has_ids && !jobs.ignores(ID) {
         examiner.tell(&jobs.file, Note::StepsAsJobs);
     }
     drop_repeated(jobs, examiner);

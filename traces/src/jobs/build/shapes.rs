@@ -5,6 +5,7 @@ use traces_model::error::TraceError;
 
 use super::resources::Has;
 use crate::format::Reader;
+use crate::job_fields::NODES;
 use crate::jobs::division::{Divider, Division};
 use crate::jobs::read::{JobRow, Jobs};
 use crate::jobs::rooms::Rooms;
@@ -31,7 +32,8 @@ impl Shapes {
             .map_err(|problem| reader.source.error(problem))?;
         let rooms = Rooms::of(machines, jobs, examiner);
         components::merge_cramped(jobs, &rooms, &whole_nodes, &|job| has.amounts(job), examiner);
-        Ok(Self { has, rooms, divider: Divider { spans: jobs.spans, whole_nodes } })
+        let splits_all = reader.options.is_of_0_6 || jobs.ignores(NODES);
+        Ok(Self { has, rooms, divider: Divider { spans: jobs.spans, splits_all, whole_nodes } })
     }
 
     /// Divides a job among the machines of its room.

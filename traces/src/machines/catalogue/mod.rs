@@ -1,5 +1,6 @@
 //! A catalogue: a table of the machine types that can be rented. `docs/reference/cost-rules.md` has the columns.
 
+pub(crate) mod demand;
 mod price_lists;
 mod table;
 
@@ -21,7 +22,7 @@ use crate::machines::gigabytes::{self, Request};
 use crate::machines::offer::add_spare;
 use crate::reading::MachineForm;
 
-/// The greatest count of a type in a replay, unless its row has one. Each possible machine costs the scheduler time.
+/// The number of machines of a type without `max`, unless the [`demand`] needs more.
 const USUAL_MOST: u64 = 100;
 
 /// Most types. Our own limit, which holds a whole region of a large provider.
@@ -84,18 +85,24 @@ impl Catalogue {
         )
     }
 
-    /// Adds every machine that can be had. Returns the rows that are [left bare](History::bare_rows).
+    /// Adds every machine that can be had. `open_counts` are those of [`demand::open_counts`]. Returns the rows that
+    /// are [left bare](History::bare_rows).
     pub(crate) fn add_to(
         &self,
         machines: &mut Vec<Machine>,
         form: MachineForm,
+        open_counts: &[u64],
     ) -> Result<Vec<Range<usize>>, Problem> {
-        let total = self.types.iter().map(row_count).fold(0, u64::saturating_add);
+        let row_counts = self.types.iter().enumerate().map(|(position, listed)| {
+            let open_count = open_counts.get(position).copied().unwrap_or(USUAL_MOST);
+            listed.most.unwrap_or(open_count).max(listed.count)
+        });
+        let total = row_counts.clone().fold(0, u64::saturating_add);
         machines.reserve(usize::try_from(total.min(machines::COUNT_MAX)).unwrap_or(0));
 
         let mut bare_rows = Vec::new();
-        for listed in &self.types {
-            let rows = add_type(listed, machines, form)
+        for (listed, row_count) in self.types.iter().zip(row_counts) {
+            let rows = add_type(listed, row_count, machines, form)
                 .map_err(|reason| problem!(BadValue, "{--catalogue} {reason}", reason))?;
             if !rows.is_empty() {
                 bare_rows.push(rows);
@@ -109,9 +116,10 @@ impl Catalogue {
         &self,
         history: &mut History,
         form: MachineForm,
+        open_counts: &[u64],
     ) -> Result<(), Problem> {
         let mut machines = Vec::new();
-        history.log.bare_rows = self.add_to(&mut machines, form)?.into();
+        history.log.bare_rows = self.add_to(&mut machines, form, open_counts)?.into();
         set_machines(&mut history.cell, machines);
         history
             .outside
@@ -135,18 +143,14 @@ impl Catalogue {
     }
 }
 
-/// Returns the number of machines of a type in a replay, rented or not.
-fn row_count(listed: &Listed) -> u64 {
-    listed.most.unwrap_or(USUAL_MOST).max(listed.count)
-}
-
-/// Adds the machines of a type, and returns the rows that are left bare.
+/// Adds so many machines of a type, rented or not, and returns the rows that are left bare.
 fn add_type(
     listed: &Listed,
+    row_count: u64,
     machines: &mut Vec<Machine>,
     form: MachineForm,
 ) -> Result<Range<usize>, String> {
-    let spare_count = row_count(listed) - listed.count;
+    let spare_count = row_count - listed.count;
     let bare_count = if form == MachineForm::Bare { spare_count.saturating_sub(1) } else { 0 };
     machines::add_alike(machines, listed.count, &listed.machine)?;
     add_spare(machines, spare_count - bare_count, &listed.machine)?;

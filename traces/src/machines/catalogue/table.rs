@@ -14,7 +14,7 @@ use warnings::Note;
 
 use super::{Listed, TYPE_COUNT_MAX, price_lists};
 use crate::machines;
-use crate::machines::machine_table::{self, CPU, GPU, GRES, IDLE, NAME, PEAK, TYPE};
+use crate::machines::machine_table::{self, CPU, GPU, GRES, IDLE, MAX, NAME, PEAK, TYPE};
 
 const SCHEMA: Schema = Schema {
     prefix: "catalogue.",
@@ -39,6 +39,8 @@ struct Entries {
     /// The first line of each region.
     region_lines: BTreeMap<String, u64>,
     conflicts: Vec<Conflict>,
+    /// Whether each row has its own `max`, and not the one of `--columns`.
+    has_max_column: bool,
 }
 
 pub(super) fn read(
@@ -59,7 +61,8 @@ pub(super) fn read(
     table.report_columns(examiner);
     table.report_likely_columns(examiner, |field| field != TYPE);
 
-    let mut entries = Entries::default();
+    let has_max_column = table.mapping.column(MAX).is_some();
+    let mut entries = Entries { has_max_column, ..Entries::default() };
     let read = table.for_each(examiner, |records, mapping, examiner| {
         let mut remark = |kind, rows| {
             examiner.remark(kind, rows, &records.place(), || {
@@ -182,8 +185,9 @@ impl Entries {
         entry.regions.insert(region);
         entry.listed.pods = entry.listed.pods.into_iter().chain(listed.pods).min();
         // Two rows with counts might be meant to add up.
-        let has_counts =
-            [&listed, &entry.listed].iter().any(|row| row.count > 0 || row.most.is_some());
+        let has_counts = [&listed, &entry.listed]
+            .iter()
+            .any(|row| row.count > 0 || self.has_max_column && row.most.is_some());
         if listed.machine != entry.listed.machine || has_counts {
             let problem = format!(
                 "each row needs a name of its own, but {} also has other terms",

@@ -76,7 +76,8 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
     if listings::is_listing(&file) {
         reader.slurm_nodes = machine_table::read_rows(
             &file,
-            &[],
+            // A format that is no table of jobs has other fields.
+            &machine_table::choices(reader).unwrap_or_default(),
             &machine_table::Defaults::default(),
             &mut reader.examiner,
         )?;
@@ -84,6 +85,11 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
     } else {
         reader.slurm_nodes = conf.read_nodes(reader, &path, &file, name)?;
     }
+    Ok(Some(settings_of(conf, name, reader)))
+}
+
+/// Returns the settings of a file, and says which of its parameters are not read.
+fn settings_of(conf: Conf, name: &str, reader: &mut Reader<'_>) -> SlurmSettings {
     let mut settings = conf.settings;
     if conf.has_no_priorities {
         (settings.age_weight, settings.fair_share_weight, settings.size_weight) = (0, 0, 0);
@@ -112,20 +118,21 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Option<SlurmSettings>, Tra
         let parameters = conf.unread.into_iter().collect();
         reader.examiner.tell(name, Note::UnreadSlurmParameters { parameters });
     }
-    Ok(Some(settings))
+    settings
 }
 
-/// Reads only the nodes of a `slurm.conf` that was given as a table of machines.
+/// Reads a `slurm.conf` that was given as a table of machines. Unless `--slurm-conf` names another, the reader gets its settings.
 pub(crate) fn nodes_of(
     reader: &mut Reader<'_>,
     file: &InputFile,
 ) -> Result<Vec<Machine>, TraceError> {
-    reader.examiner.tell(&file.label, Note::UnreadSlurmSettings);
     let mut conf = Conf::default();
     let nodes = conf.read_nodes(reader, Path::new(&*file.label), file, &file.label)?;
-    let ignored = Vec::from_iter(conf.ignored_of_nodes);
-    if !ignored.is_empty() {
-        reader.examiner.tell(&file.label, Note::IgnoredNodeKeys { keys: ignored });
+    if reader.source.reading.slurm_conf.is_none() && !reader.options.is_of_0_6 {
+        reader.slurm_settings = Some(settings_of(conf, &file.label, reader));
+    } else if !conf.ignored_of_nodes.is_empty() {
+        let keys = Vec::from_iter(conf.ignored_of_nodes);
+        reader.examiner.tell(&file.label, Note::IgnoredNodeKeys { keys });
     }
     Ok(nodes)
 }

@@ -159,6 +159,7 @@ impl Table<'_> {
             field: self.mapping.option_name(field),
             choice: pasteable(column) + &unit.unwrap_or_default(),
             other_columns: others.iter().copied().take(3).cloned().collect(),
+            is_amount: self.opening.schema.fields[field].kind != Kind::Text,
         })
     }
 
@@ -190,7 +191,7 @@ impl Table<'_> {
         let fields = 0..self.opening.schema.fields.len();
         for field in fields.filter(|&field| self.mapping.is_open(field) && is_missed(field)) {
             for advice in
-                self.advice_for(field).into_iter().chain(self.doubt_about_unread_unit(field))
+                self.doubt_about_unread_unit(field).into_iter().chain(self.advice_for(field))
             {
                 examiner.tell_once(&self.records.file.label, advice);
             }
@@ -291,10 +292,11 @@ impl Table<'_> {
     /// Returns the advice for times that may be a spreadsheet's day numbers, unless their unit is stated.
     pub fn advice_about_day_numbers(&self, field: usize) -> Option<Note> {
         let column = self.mapping.column_name(&self.records, field);
-        self.mapping.lacks_unit(field).then(|| Note::DayNumbers {
+        self.mapping.has_bare_numbers(field).then(|| Note::DayNumbers {
             column: column.to_owned(),
             field: self.mapping.option_name(field),
             pasteable: pasteable(column),
+            duration: None,
         })
     }
 

@@ -89,7 +89,7 @@ impl Mapping {
     }
 
     /// Whether a field has no column, although nobody has asked to leave it out.
-    pub(super) fn is_open(&self, field: usize) -> bool {
+    pub fn is_open(&self, field: usize) -> bool {
         !self.has(field) && !self.ignored.contains(&field)
     }
 
@@ -133,6 +133,16 @@ impl Mapping {
     /// Whether a field has a column, and nothing states its unit.
     pub fn lacks_unit(&self, field: usize) -> bool {
         self.mapped[field].as_ref().is_some_and(|it| it.from.is_ok() && it.unit.is_none())
+    }
+
+    /// Whether a field lacks a unit, and the first row does not show one either, as `10h` or `02:00:00` does.
+    pub fn has_bare_numbers(&self, field: usize) -> bool {
+        let first = self.column(field).and_then(|column| self.first_row.get(column));
+        let has_unit = |text: &String| {
+            text.starts_with(|sign: char| sign.is_ascii_digit())
+                && (text.contains(':') || text.ends_with(char::is_alphabetic))
+        };
+        self.lacks_unit(field) && !first.is_some_and(has_unit)
     }
 
     /// Whether a field's amounts are millionths of a task's request.

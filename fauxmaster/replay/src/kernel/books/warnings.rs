@@ -96,6 +96,7 @@ fn about_tasks(kernel: &Kernel<'_, '_>, report: &Report) -> Vec<Warning> {
             names: names.clone(),
             has_more: *task_count > names.len() as u64,
             are_gangs: setup.history.gangs,
+            left_out_job_count: None,
         });
     }
 

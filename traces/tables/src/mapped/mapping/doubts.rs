@@ -154,6 +154,10 @@ impl RivalReader {
             other_column: records.rows.names()[column].clone(),
             field: mapping.option_name(field),
             pasteable: choice_of(records.rows.names(), column),
+            own_pasteable: mapping
+                .column(field)
+                .map(|own| choice_of(records.rows.names(), own))
+                .unwrap_or_default(),
             is_amount,
         })
     }
