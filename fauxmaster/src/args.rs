@@ -51,6 +51,9 @@ struct TraceOptions {
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Skip and count invalid trace rows instead of failing.
+    ///
+    /// This also leaves out any number of jobs that can never run, and accepts, with a warning, inputs that hardly belong
+    /// together.
     #[arg(long)]
     lenient: bool,
     /// Do not print warnings about the trace.

@@ -178,7 +178,9 @@ impl Checkpoint {
         }
         let draft = self.draft();
         let write = || -> anyhow::Result<()> {
-            let file = BufWriter::new(File::create(&draft)?);
+            let file = File::create(&draft)?;
+            user_files::keep_mode(&self.path, &file)?;
+            let file = BufWriter::new(file);
             let mut text = BufWriter::new(GzEncoder::new(file, Compression::fast()));
             let (options, outputs) = (self.options.clone(), self.outputs.clone());
             let header = Header { version: self.version, options, outputs };

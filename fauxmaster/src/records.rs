@@ -87,6 +87,7 @@ impl CsvFile {
             Some(length) => traces::export::tables_2011::cut(&path, length),
             None => File::create(&path),
         });
+        let file = file.and_then(|file| user_files::keep_mode(&self.path, &file).map(|()| file));
         let file = file.with_context(|| cannot_write(&self.path))?;
         let has_header = length.is_some_and(|it| it > 0);
         if let Some(columns) = self.missing_header.take_if(|_| has_header) {

@@ -23,10 +23,10 @@ pub(super) fn share(requests: &mut [Request], lab: &Lab<'_>) {
         let first = firsts.entry(workload).or_insert_with(|| request.clone());
 
         let of_demand = |request: &Request| {
-            let counts = |argument: &String| {
+            let counts = |argument: &&String| {
                 run.reclaim.is_some() || !OF_SCHEDULER.contains(&option_of(argument))
             };
-            Vec::from_iter(request.arguments.iter().cloned().filter(counts))
+            Vec::from_iter(request.arguments.iter().filter(counts).cloned())
         };
         if of_demand(first) != of_demand(request) {
             *request = lab.sized_like(request.clone(), first.all_arguments());

@@ -96,14 +96,16 @@ pub struct LogDemand {
     standing: Amounts,
     /// Whether services and production's limits count. They do not in the runs that release 0.6 has stored.
     counts_all: bool,
+    /// Whether the tasks at the beginning have arrived before it.
+    is_window: bool,
 }
 
 impl LogDemand {
     /// Begins without jobs, on the machines of a history.
     #[must_use]
-    pub fn new(history: &History, counts_all: bool) -> Self {
+    pub fn new(history: &History, counts_all: bool, is_window: bool) -> Self {
         let span_us = history.begin_us..history.totals().last_submit_us.unwrap_or(history.begin_us);
-        Self { curve: Curve::new(&history.cell), span_us, standing: [0; 5], counts_all }
+        Self { curve: Curve::new(&history.cell), span_us, standing: [0; 5], counts_all, is_window }
     }
 
     /// Adds the jobs of a history, or of the next piece of its stream. `count_of` says for how many tasks the one with a
@@ -150,7 +152,7 @@ impl LogDemand {
 
             let left_us = self.span_us.end.saturating_sub(from_us);
             // What such a task does after the last arrival is no work that has arrived in the span.
-            let outlasts = |us| life.arrival == Arrival::AtBeginning && us > left_us;
+            let outlasts = |us| self.is_window && from_us == history.begin_us && us > left_us;
             match length_us {
                 Some(us) if !(self.counts_all && outlasts(us)) => {
                     self.curve.add(from_us, us, amounts)

@@ -213,6 +213,13 @@ impl Scenario {
     /// The name of the trace's own scheduler among policies.
     pub const RECORDED: &str = "recorded";
 
+    /// Whether a task of this job has progress to lose. The run time of a job that the trace calls a service is its lifetime.
+    pub(crate) fn has_progress(&self, history: &History, job: JobId) -> bool {
+        let key =
+            || history.lives[history.number(cell::TaskId { job, position: 0 }) as usize].key.job;
+        self.is_of_0_6 || !history.log.services.contains(&crate::what_if::original_job(key()))
+    }
+
     /// Whether a migration throws away the progress of a task of this job.
     pub(crate) fn move_restarts(&self, history: &History, job: JobId) -> bool {
         self.migration.is_some_and(|migration| migration.restarts) && !history.is_service(job)

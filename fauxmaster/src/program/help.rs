@@ -110,8 +110,8 @@ const PACKING: &[Group] = &[
     },
     Group {
         heading: "Search for the fewest machines",
-        common: "trials pending-allowance",
-        other: "pending-share keep-constraints machine-order rounds",
+        common: "trials pending-share",
+        other: "pending-allowance keep-constraints machine-order rounds",
     },
     Group { heading: "Output", common: "out placements moves figure json", other: "quiet" },
     CHECKS,

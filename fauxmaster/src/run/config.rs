@@ -44,6 +44,9 @@ pub struct RunConfig {
     #[serde(skip)]
     pub reading: WindowArgs,
     /// Skip and count invalid trace rows instead of failing.
+    ///
+    /// This also leaves out any number of jobs that can never run, and accepts, with a warning, inputs that hardly belong
+    /// together.
     #[arg(long)]
     pub lenient: bool,
     /// Ignore the scheduler settings stored in an exported trace.

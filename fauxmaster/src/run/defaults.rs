@@ -135,7 +135,10 @@ impl RunConfig {
             || traits.is_kube_recording
             || work.is_generated();
         let changes_clock = self.offered_load().is_some() && work.scales_arrivals();
-        let drains = !is_window && self.may_drain_unasked() || changes_clock;
+        // Services would run on for as long as the whole trace lasts.
+        let cuts_services =
+            trace.options().length.is_some() && survey.batch_count < survey.task_count;
+        let drains = !is_window && !cuts_services && self.may_drain_unasked() || changes_clock;
         self.drain.get_or_insert(drains);
 
         let (begin_us, end_us) = work.window_until_us(self.until.map(TimeArg::micros));

@@ -97,6 +97,15 @@ fn an_evicted_task_restarts_unless_its_discipline_suspends_it() {
 }
 
 #[test]
+fn a_service_has_no_progress_to_lose() {
+    let site = site(&[("jobs.csv", "id,submit,duration,cpu,service web,0,100h,1,web")]);
+    let report =
+        replay(&site, "--trace jobs.csv --cluster 5:cpu=1 --machine-mtbf 10h --repair-time 1s");
+    assert!(report["metrics"]["machine_failures"]["value"].as_f64() > Some(20.0));
+    assert_near(&report["metrics"]["makespan_s"]["value"], 360_000.0, 1e-3);
+}
+
+#[test]
 fn a_job_that_waits_takes_its_usage_along() {
     let site = site(&[
         ("jobs.csv", "id,submit,duration,cpu a,0,1h,4 b,0,1h,4"),
@@ -110,7 +119,7 @@ fn a_job_that_waits_takes_its_usage_along() {
 #[test]
 fn an_offered_load_keeps_the_machines_and_has_one_definition() {
     let jobs = "id,submit,duration,cpu a,0,100,2 b,100,100,2 c,200,200,2";
-    let with_initial = "id,submit,duration,cpu web,0,9000,1 a,100,100,1 b,500,100,1";
+    let with_initial = "id,submit,duration,cpu web,0,9000,1 a,200,100,1 b,500,100,1";
     let table = site(&[("jobs.csv", jobs), ("mixed.csv", with_initial)]);
     let log = log(4, &[[0, 100, 2, -1], [100, 100, 2, -1], [200, 200, 2, -1]]);
     assert_near(&replay(&table, "--trace jobs.csv --cluster 2:cpu=2")["offered_load"], 1.0, 1e-9);

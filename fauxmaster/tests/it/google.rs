@@ -148,7 +148,7 @@ fn the_hybrid_needs_at_most_13_500_machines() {
         trials: 2,
         ..CompactOptions::new(Policy::by_name("borg-hybrid").unwrap(), 1)
     };
-    let (report, _) = compact(&TRACE, &options, CompactRules::default(), &|_| ()).unwrap();
+    let (report, _) = compact(&TRACE, &options, CompactRules::PAPER, &|_| ()).unwrap();
     assert_eq!(report.task_count, TASK_COUNT);
     assert_eq!(report.pending_allowed, 252); // 0.2 % of 126,442 is 252.9
     assert!(!report.pending_only_picky); // this trace has no picky tasks

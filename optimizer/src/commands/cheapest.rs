@@ -70,6 +70,8 @@ pub(crate) fn run_cheapest(
     let reading = TraceName::new(&shape.trace.trace)
         .table_options(traces::ReadOptions { lenient: shape.trace.lenient });
     let catalogue = Catalogue::read(catalogue, &reading)?;
+    fauxmaster::run::Strictness { edition: Default::default(), is_lenient: shape.trace.lenient }
+        .check_notes(&catalogue.doctor)?;
     ensure!(
         shape.pending_allowance.is_none_or(|it| [0.0, fauxmaster::PENDING_ALLOWANCE].contains(&it)),
         "--pending-allowance does not go with --catalogue, which places every task"

@@ -13,9 +13,9 @@ _Ints: TypeAlias = npt.NDArray[np.int64]
 _Names: TypeAlias = npt.NDArray[np.str_]
 _Show: TypeAlias = Callable[[int, int], None] | None
 
-@final
 DEFAULT_POLICY: str
 
+@final
 class Machines:
     """The candidate machines, as read-only columns with one value per machine."""
 

@@ -135,7 +135,7 @@ impl Check<'_> {
         (!preempting.is_empty()).then(|| {
             Caution::note(format!(
                 "{}far more tasks are preempted than in the compared runs, which costs nothing here, and `wait_s` ends at a \
-                 job's first start; set `preemption-cost` or `after-eviction: restart`, and show `completion_time_s.mean`",
+                 task's first start; set `preemption-cost` or `after-eviction: restart`, and show `completion_time_s.mean`",
                 self.scope(&preempting)
             ))
         })

@@ -133,5 +133,7 @@ fn loses_work(cell: &Observed<'_>, job: JobId, cause: EndCause) -> bool {
     if cause == EndCause::Migrated {
         return cell.input.scenario.move_restarts(cell.input.history, job);
     }
-    cell.input.options.after_eviction.restarts(cause) && !cell.input.scenario.is_recorded
+    cell.input.options.after_eviction.restarts(cause)
+        && !cell.input.scenario.is_recorded
+        && cell.input.scenario.has_progress(cell.input.history, job)
 }

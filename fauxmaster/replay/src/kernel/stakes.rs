@@ -65,7 +65,8 @@ impl SharedStakes {
         let Setup { history, scenario, .. } = setup;
         let id = tasks.id(number);
         let gang = setup.gang(id);
-        let restarts = setup.options.after_eviction == AfterEviction::Restart;
+        let restarts = setup.options.after_eviction == AfterEviction::Restart
+            && scenario.has_progress(history, id.job);
         let resumes = !restarts || scenario.checkpoint_every_us.is_some();
         let may_move = gang.is_none() && !history.cell.job(id.job).tied_to_machines;
 

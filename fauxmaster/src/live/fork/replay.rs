@@ -56,6 +56,8 @@ pub(super) struct Replay<'a> {
     /// Times of the passes to come.
     passes: BTreeSet<Timestamp>,
     pass_count: u64,
+    /// Whose turn it is, as the leader remembers it.
+    rota: scheduler::Rota,
     last_round: Timestamp,
     last_migration: Timestamp,
     /// Numbers of sessions and jobs: from the recording to the fork, and back.
@@ -88,6 +90,7 @@ impl<'a> Replay<'a> {
             held_back: BTreeMap::new(),
             passes: BTreeSet::new(),
             pass_count: 0,
+            rota: scheduler::Rota::default(),
             last_round: begin,
             // Up to here, recording and fork are the same cell, with the same numbers.
             to_fork: BTreeMap::new(),
@@ -473,10 +476,11 @@ impl<'a> Replay<'a> {
         let state = &self.side.state;
         let now = at.max(state.now());
         let waiting = state.waiting().filter(|&key| state.is_eligible(key, now));
-        let queue: Vec<TaskId> = waiting.filter_map(|key| state.task_id(key)).collect();
+        let mut queue: Vec<TaskId> = waiting.filter_map(|key| state.task_id(key)).collect();
         if queue.is_empty() {
             return;
         }
+        self.rota.sort(state.cell(), &mut queue);
         self.pass_count += 1;
         let options = self.pass_options();
         let occupancy = scheduler::Occupancy::clone(self.occupancy.get(state));
@@ -508,6 +512,9 @@ impl<'a> Replay<'a> {
             })
         });
         let assignments: Vec<Assignment> = assignments.collect();
+        for task in assignments.iter().filter_map(|assignment| state.task_id(assignment.task)) {
+            self.rota.serve(state.cell().job(task.job));
+        }
         if !assignments.is_empty() {
             self.apply(at, vec![master_command(Op::Assign { assignments })]);
             self.reassign(at);

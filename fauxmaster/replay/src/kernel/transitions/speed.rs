@@ -69,7 +69,9 @@ impl Kernel<'_, '_> {
         let restarts = if cause == EndCause::Migrated {
             scenario.move_restarts(self.setup.history, self.tasks.id(number).job)
         } else {
-            self.setup.options.after_eviction.restarts(cause) && !scenario.is_recorded
+            self.setup.options.after_eviction.restarts(cause)
+                && !scenario.is_recorded
+                && scenario.has_progress(self.setup.history, self.tasks.id(number).job)
         };
         let progress = &mut self.tasks[number].progress;
         match self.work.get_mut(number as usize) {
