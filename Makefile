@@ -53,6 +53,7 @@ papers: setup ## repeat the Borg and Omega papers in their quick versions: out/b
 optimize: ## prove how few machines the bundled cell's workload needs, and come close to it
 	@scripts/setup.sh optimizer
 	cargo run $(RELEASE) --locked -p optimizer --bin optimizer -- pareto --trace $(TRACE) \
+	  --policy borg-hybrid --queue round-robin --keep-constraints=false \
 	  --pending-allowance 0 --trials 3 --seed 1 --certificate out/optimize/certificate.json
 
 .PHONY: optimizer

@@ -3,7 +3,15 @@ about: >
   The policy without one of its four parts at a time. Four workloads measure the fewest machines.
   The fifth overcommits services in a cell of fixed size, and measures the harm and the empty machines.
 run: replay
-options: { start: empty, racks: 10 }
+# The settings of the table in docs/reference/shape-fit.md.
+options:
+  start: empty
+  racks: 10
+  queue: fifo
+  pass-every: 1s
+  after-eviction: continue
+  spread-services: false
+  average-until: arrivals
 vary:
   workload:
     google: { trace: "part:150:google-2011-4h", until: 2h, warm-up: 10m, accounting: limits, fewest-machines: 0.2% }

@@ -4,9 +4,6 @@ title: Queue disciplines
 run: replay
 options:
   trace: swf:examples/table/jobs.swf
-  drain: true
-  warm-up: 0s
-  pass-every: 0s
 vary:
   queue: [fifo, fcfs, easy, conservative, sjf, fair-share]
 baseline: { queue: easy }

@@ -3,7 +3,8 @@ about: >
   The policy without one of its parts at a time. Two full cells measure lost work and delay, with evicted tasks that restart.
   The third workload overcommits bursty services, and measures the harm.
 run: replay
-options: { start: empty, racks: 10, spread-services: true, after-eviction: restart }
+# The settings of the table in docs/reference/least-loss.md.
+options: { start: empty, racks: 10, queue: fifo, pass-every: 1s, average-until: arrivals }
 vary:
   workload:
     google: { trace: "part:200:google-2011-4h", until: 4h, warm-up: 10m, accounting: limits, offered-load: 1 }

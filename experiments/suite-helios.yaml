@@ -1,7 +1,7 @@
 # The workload with priorities that was set aside while least-loss was tuned. docs/results.md has the results.
 title: Priorities and preemption on Helios
 about: >-
-  All policies get identical requests and a FIFO queue. The trace has no priorities, so each job's band is drawn at random,
+  All policies get identical requests and the same queue. The trace has no priorities, so each job's band is drawn at random,
   with the same shares as in the case `philly` of the benchmark.
 version: 1
 share: 0.2%

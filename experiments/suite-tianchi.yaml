@@ -28,7 +28,6 @@ cases:
       until: 5d
       accounting: right-sized
       usage-ratio: cpu=0.5,ram=1
-      pass-every: 0s
   tianchi-safe:
     about: Services whose CPU requests are the 90th percentile of their past usage times a tuned factor.
     question: safe-capacity

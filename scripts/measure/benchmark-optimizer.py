@@ -184,6 +184,7 @@ def optimizer(
     ]
     machines = [{"name": "m", "count": instance.machine_count, **named(instance.capacity)}]
     line = [args.optimizer.resolve(), *words.split(), "out.csv", "--budget", args.budget]
+    line += ["--policy=borg-hybrid", "--queue=round-robin"]
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "cell.json").write_text(json.dumps({"version": 1, "machines": machines, "jobs": jobs}))
         types = "".join(f"{at},{most},{cpu},{ram}\n" for at, (most, cpu, ram) in enumerate(instance.types))

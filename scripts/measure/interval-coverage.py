@@ -72,7 +72,6 @@ def differences(out: Path, seeds: int, resample: bool, levels: dict[str, Any]) -
             run="replay",
             options={
                 "cluster": "1:cpu=1",
-                "pass-every": "0s",
                 "sample-every": "1000h",
                 "average-until": "end",
             },

@@ -134,7 +134,8 @@ def predict(folder: Path, policy: str, demands: list[float], machine_count: int)
         *("fauxmaster", "replay", "--json", "--policy", policy, "--accounting", "limits"),
         *("--trace", f"jobs:{folder}/jobs.csv", "--usage", folder / "usage.csv"),
         *("--cluster", f"{machine_count}:cpu=1,ram={MACHINE_MIB}Mi"),
-        *("--pass-every", "0s", "--warm-up", "2h", "--until", "3h"),
+        *("--queue", "fifo" if policy.startswith("kube") else "round-robin", "--spread-services=false"),
+        *("--usage-clock", "trace", "--average-until", "end", "--warm-up", "2h", "--until", "3h"),
     )
     return sum(demands) * (1 - float(json.loads(report)["metrics"]["cpu_unserved"]["value"]))
 
