@@ -41,7 +41,8 @@ fn owned_machines_cost_and_draw_power_also_when_empty() {
             .iter()
             .all(|it| plain["metrics"].get(it).is_none())
     );
-    let log = Site::swf(2, [(0, 3600, 1)]).replay("--cluster 2:cpu=1,price=2 --queue easy");
+    let log = Site::swf_with_limit(2, -1, [(0, 3600, 1)])
+        .replay("--cluster 2:cpu=1,price=2 --queue easy");
     assert_near(&log["metrics"]["cost"]["value"], 4.0, 1e-9);
 }
 
@@ -83,13 +84,9 @@ fn node_groups_grow_by_least_waste_and_shrink_after_ten_minutes() {
     // The machines are rented at 10 s and 110 s. From 270 s on, both are less than half full, and the first goes at 870 s.
     let site = site("a,0,200,6 b,0,2000,2 c,100,2000,3");
     let options = format!("{options} --cluster 0:cpu=8,price=3600,boot=60s,max=2");
-    check(&site, &options, "270 2070 2170", &[("cost", 860.0 + 2060.0), ("tasks_disrupted", 1.0)]);
-    check(
-        &site,
-        &format!("{options} --after-eviction restart"),
-        "270 2870 2170",
-        &[("cost", 860.0 + 2760.0)],
-    );
+    check(&site, &options, "270 2870 2170", &[("cost", 860.0 + 2760.0), ("tasks_disrupted", 1.0)]);
+    let options = format!("{options} --after-eviction continue");
+    check(&site, &options, "270 2070 2170", &[("cost", 860.0 + 2060.0)]);
     check(&site, &format!("{options} --preemption-cost 5s"), "270 2075 2170", &[]);
 }
 
@@ -100,7 +97,7 @@ fn a_batch_gets_one_machine_which_a_cheaper_one_replaces() {
         [("cost", 8.0 * 243.0 + 2.0 * 877.0), ("tasks_disrupted", 1.0), ("machines_rented", 2.0)];
     check(
         &site("a,0,100,6 b,1,1000,2"),
-        "--catalogue types.csv --autoscaler karpenter-style",
+        "--catalogue types.csv --autoscaler karpenter-style --after-eviction continue",
         "162 1062",
         &metrics,
     );
@@ -161,7 +158,7 @@ fn a_drain_keeps_disruption_budgets() {
 
 #[test]
 fn spot_machines_go_by_a_series_or_at_their_rate() {
-    let spot = "--autoscaler per-task --cluster 0:cpu=1,type=s,price=3600,max=2,spot=true";
+    let spot = "--autoscaler per-task --cluster 0:cpu=1,type=s,price=3600,max=2,spot=true --after-eviction continue";
     let short = site("a,0,100,1 b,0,100,1");
     short.write("supply.csv", ["time,s", "0,2", "30,1", "50,2"]);
     check(
@@ -328,7 +325,8 @@ fn karpenter_keeps_an_empty_machine_that_gets_a_task_before_the_validation() {
 
 #[test]
 fn karpenter_lets_a_machine_expire_after_720_hours() {
-    let options = "--cluster 0:cpu=2,max=3,boot=30s --autoscaler karpenter-style";
+    let options =
+        "--cluster 0:cpu=2,max=3,boot=30s --autoscaler karpenter-style --after-eviction continue";
     check(&site("a,0,2591960,2"), options, "2591991", &[("tasks_disrupted", 0.0)]);
     check(&site("a,0,2600000,2"), options, "2600062", &[("tasks_disrupted", 1.0)]);
 }

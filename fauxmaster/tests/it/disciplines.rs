@@ -188,7 +188,7 @@ fn a_job_ends_at_its_requested_time_and_a_missing_request_makes_an_oracle() {
         (&report["metrics"]["timeouts"]["value"], &report["oracle"]),
         (&1.0.into(), &false.into())
     );
-    assert_eq!(list(&site, "--queue fifo", "finish_time"), [100.0, 105.0]);
+    assert_eq!(list(&site, "--queue fifo", "finish_time"), [60.0, 65.0]);
     let site = table("name,cpu m,1", "id,submit,duration,requested_time a,0,100, b,1,5,60");
     assert_eq!(site.replay("--queue fcfs")["oracle"], false);
     let output = site.run("replay --queue easy --full --trace");
@@ -208,8 +208,8 @@ fn a_gang_is_preempted_as_a_whole_for_a_single_task() {
     let jobs = "id,submit,duration,tasks,gang,priority,cpu low,0,100,3,true,0,2 web,10,30,1,false,200,2 high,20,10,2,true,100,2";
     let site = table("name,count,cpu m,3,2", jobs);
     for policy in ["borg-hybrid", "kube-default"] {
-        // All of `low` waits from 10 s until `web` has ended.
-        assert_eq!(list(&site, &format!("--policy {policy}"), "finish_time"), [30.0, 130.0, 40.0]);
+        // All of `low` waits from 10 s until `web` has ended, and then begins anew.
+        assert_eq!(list(&site, &format!("--policy {policy}"), "finish_time"), [30.0, 140.0, 40.0]);
         assert_eq!(site.column("out.csv", "preemptions"), "0 3 0");
     }
 }
@@ -222,9 +222,12 @@ fn one_pool_reports_what_a_task_for_each_processor_does() {
         .collect();
     let site = Site::swf(16, jobs);
     for queue in ["fifo", "easy --drain", "srtf --preemption-cost 3s"] {
-        let [pool, tasks] = ["", "--policy borg-hybrid"].map(|policy| {
-            let mut report =
-                site.replay(&format!("--queue {queue} {policy} --jobs out.csv --sample-every 20m"));
+        let [pool, tasks] = ["", "--per-processor"].map(|model| {
+            let mut report = site.replay(&format!(
+                "--queue {queue} --policy borg-hybrid --lenient {model} --jobs out.csv --sample-every 20m"
+            ));
+            // A task is large or not beside a machine, and a pool has none.
+            report["metrics"]["large_task_wait_s"].take();
             // Jobs close in another order, which changes the last digits of a mean.
             fn round(value: &mut Value) {
                 match value {
@@ -262,7 +265,7 @@ fn options_of_the_queue_are_honoured_or_refused() {
         ("--queue tiresias --thresholds 2h,1h", "--thresholds: "),
         ("--queue easy --schedulers 2", "does not go with"),
         ("--gang-rack required", "name their racks"),
-        ("--preemption-cost 1s --after-eviction restart", "--after-eviction continue"),
+        ("--preemption-cost 1s --after-eviction restart", "needs --after-eviction suspend"),
     ] {
         let output = site.run(&format!("replay --drain {options} --trace"));
         let error = String::from_utf8(output.stderr).unwrap();

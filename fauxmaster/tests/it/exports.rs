@@ -83,7 +83,7 @@ fn options_win_over_settings_even_with_their_usual_default() {
     };
     assert_eq!(heading(""), [true; 4]);
     assert_eq!(heading("--policy borg-hybrid --queue drf"), [false, false, true, true]);
-    assert_eq!(heading("--queue policy --rules replay"), [true, false, false, false]);
+    assert_eq!(heading("--queue fifo --rules replay"), [true, false, false, false]);
     assert_eq!(heading("--schedulers 2"), [true, false, false, true]);
 }
 

@@ -79,7 +79,7 @@ fn slow_machines_and_lost_work_do_not_raise_the_bound_of_the_cost() {
     assert_near(&slow["cost_lower_bound"]["value"], 1.0, 1e-6);
 
     let site = jobs("submit,duration,cpu,priority 0,7200,2,0 3600,3600,2,100");
-    let wasteful = metrics(&site, "--cluster 1:cpu=2,price=1 --after-eviction restart");
+    let wasteful = metrics(&site, "--cluster 1:cpu=2,price=1 --policy borg-hybrid");
     assert_near(&wasteful["cost"]["value"], 4.0, 1e-6);
     assert_near(&wasteful["cost_lower_bound"]["value"], 3.0, 1e-6);
 }
@@ -367,7 +367,7 @@ fn a_drain_waits_for_a_gang_whose_spot_machines_are_seldom_all_up() {
     for (rate, is_switched_off) in [(1.2, false), (10.0, true)] {
         let report = site.replay(&format!(
             "--cluster 0:cpu=2,max=32,price=1,spot=true,boot=10m --spot-rate {rate} --autoscaler karpenter-style \
-             --check-invariants --tasks tasks.csv"
+             --after-eviction continue --check-invariants --tasks tasks.csv"
         ));
         assert_eq!(site.rows("tasks.csv")[0]["final_state"], "finished");
         assert_eq!(

@@ -223,8 +223,10 @@ fn every_format_can_be_described_packed_and_cut() {
         };
         assert!(count("peak") > Some(0) && count("begin+30m") > Some(0), "{trace}");
         let from = if trace.starts_with("synthetic") { "" } else { "--from begin+20m" };
-        let report =
-            json(folder.path(), &format!("replay --trace {trace} --warm-up 0s {from} --for 30m"));
+        let report = json(
+            folder.path(),
+            &format!("replay --trace {trace} --warm-up 0s {from} --for 30m --drain=false"),
+        );
         assert_eq!(
             (report["end_s"].as_f64().unwrap() - report["begin_s"].as_f64().unwrap()).round(),
             1800.0,

@@ -20,7 +20,7 @@ const THREE: &str = "a,0,100,4,1,50, b,10,50,4,1,50, c,60,30,4,1,200,";
 
 #[test]
 fn a_victim_keeps_its_place_and_begins_anew_under_every_kind_of_policy() {
-    assert_eq!(times("1:cpu=4", THREE, ""), ["0 90 60", "180 140 90"]);
+    assert_eq!(times("1:cpu=4", THREE, ""), ["0 90 60", "240 140 90"]);
     for policy in [
         "borg-hybrid",
         "kube-default",
@@ -38,7 +38,7 @@ fn a_victim_keeps_its_place_and_begins_anew_under_every_kind_of_policy() {
 fn options_win_over_the_defaults_of_the_rules() {
     let options = format!("{MASTER} --after-eviction continue --grace-period 0s");
     assert_eq!(times("1:cpu=4", THREE, &options), ["0 130 60", "130 180 90"]);
-    assert_eq!(times("1:cpu=4", THREE, "--grace-period 5s"), ["0 95 65", "185 145 95"]);
+    assert_eq!(times("1:cpu=4", THREE, "--grace-period 5s"), ["0 95 65", "245 145 95"]);
 }
 
 #[test]

@@ -126,6 +126,6 @@ fn no_option_is_missing_from_the_list() {
     let lines: Vec<&str> = help.lines().filter(|line| line.starts_with("      --")).collect();
     assert!(lines.len() > OPTIONS.len());
     for line in lines {
-        assert!(listed.contains(&line.split_whitespace().next().unwrap()), "{line}");
+        assert!(listed.contains(&line.trim_start().split([' ', '[']).next().unwrap()), "{line}");
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::tables::Site;
+use crate::tables::{Site, assert_near};
 
 /// Makes a table of jobs by id, submission, duration, cores and GiB, with more columns if the first line names them.
 fn jobs(cluster: &str, lines: &str) -> Site {
@@ -127,7 +127,9 @@ fn options_take_days_and_percent() {
 fn a_report_has_the_peak_of_the_load_and_warns_of_overload() {
     let lines = " a,0,100,4,1 b,0,100,4,1 c,0,100,4,1 d,900,100,4,1";
     let report = jobs("2:cpu=4,ram=8Gi", lines).replay("");
-    assert_eq!([&report["offered_load"], &report["peak_offered_load"]], [0.2, 1.5]);
+    // 1,600 core-seconds arrive at 8 cores within 900 s.
+    assert_near(&report["offered_load"], 1600.0 / 8.0 / 900.0, 1e-9);
+    assert_eq!(report["peak_offered_load"], 1.5);
     assert!(
         report["warnings"][0]
             .as_str()
@@ -158,7 +160,7 @@ fn a_search_finds_the_fewest_machines_of_a_replay_beside_a_bound() {
         refusal(&site, "replay --fewest-machines --offered-load 0.9").contains("does not go with")
     );
     let site = Site::new("part:20:google-2011-4h");
-    assert!(refusal(&site, "replay --fewest-machines").contains("--start empty"));
+    assert!(refusal(&site, "replay --fewest-machines --start recorded").contains("--start empty"));
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn pack_prints_the_keys_that_scripts_rely_on() {
             "assignment_hash",
         ],
     );
-    assert_eq!(report["policy"], "borg-hybrid");
+    assert_eq!(report["policy"], "least-loss");
     assert_eq!(report["seed"], 7);
     assert_eq!(report["placed_count"], 2);
 }
@@ -553,7 +553,8 @@ fn aliases_of_policies_work_but_are_not_listed() {
 #[test]
 fn less_work_waits_in_a_full_cell_with_the_optimizer() {
     let waited = |policy| -> f64 {
-        let words = "replay --trace steady:200,rate=10 --accounting limits --until 15m --warm-up 5m --json --policy";
+        let words = "replay --trace steady:200,rate=10 --accounting limits --until 15m --warm-up 5m --pass-every 1s \
+            --queue round-robin --after-eviction continue --json --policy";
         let report = json(&Vec::from_iter(words.split(' ').chain([policy])));
         let bands = report["bands"].as_array().unwrap().iter();
         bands.map(|band| band["worth_hours_pending"].as_f64().unwrap()).sum()

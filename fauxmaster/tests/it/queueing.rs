@@ -31,7 +31,7 @@ fn queue(job_count: usize, seed: u64) -> Site {
         now += exponential(SERVICE_S / LOAD / f64::from(SERVERS));
         (now, exponential(SERVICE_S), 1)
     };
-    Site::swf(SERVERS, (0..job_count).map(job))
+    Site::swf_with_limit(SERVERS, -1, (0..job_count).map(job))
 }
 
 #[test]

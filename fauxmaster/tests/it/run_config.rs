@@ -5,14 +5,14 @@ use std::io::Write;
 
 use clap::FromArgMatches;
 use fauxmaster::measure::{Command, Setup};
-use fauxmaster::run::{Run, RunConfig};
+use fauxmaster::run::{Edition, Run, RunConfig};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use replay::{Paused, Watch};
 use serde_json::{Value, json};
 
 use crate::options::sites;
-use crate::tables::Site;
+use crate::tables::{Site, assert_near};
 
 /// Options beside which every default is written.
 const CONTEXTS: [&str; 9] = [
@@ -132,14 +132,20 @@ fn a_run_is_written_as_the_options_that_give_it_again() {
 }
 
 #[test]
-fn the_defaults_are_those_of_the_engine() {
+fn the_engine_gets_the_defaults_of_a_run() {
     let site = Site::swf(2, [(0, 9, 1), (9000, 9, 1)]);
     let run = resolve(&[format!("--trace={}", site.trace)]).unwrap();
     let mut work = run.read().unwrap();
     let options = run.prepare(&mut work, run.options(None).unwrap()).unwrap();
-    let plain = replay::Options::new(options.policy.clone(), scheduler::Accounting::Limits);
-    assert_eq!(format!("{options:?}"), format!("{plain:?}"));
-    assert_eq!(work.scenario, replay::Scenario::default());
+    let expected = replay::Options {
+        pass_every_us: 0,
+        after_eviction: replay::AfterEviction::Restart,
+        warm_up_us: 0,
+        ..replay::Options::new(options.policy.clone(), scheduler::Accounting::Limits)
+    };
+    assert_eq!(options.name(), "least-loss");
+    assert_eq!(format!("{options:?}"), format!("{expected:?}"));
+    assert!(work.scenario.drains && !work.scenario.is_of_0_6);
     assert_eq!(run.budget, replay::Options::SEARCH_STEPS);
 }
 
@@ -213,8 +219,11 @@ impl Watch for FirstPause {
 #[test]
 fn a_checkpoint_of_an_earlier_release_resumes_with_the_command_that_wrote_it() {
     let site = job_log();
-    let as_then = "--accounting=reclaimed --per-processor";
-    let run = resolve(&words(&format!("--trace={} --warm-up=0s {as_then}", site.trace))).unwrap();
+    let line =
+        format!("--trace={} --warm-up=0s --accounting=reclaimed --per-processor", site.trace);
+    let matches = Command::Replay.parser().get_matches_from(words(&line));
+    let config = RunConfig::from_arg_matches(&matches).unwrap();
+    let run = RunConfig { edition: Edition::V0_6, ..config }.resolve().unwrap();
     let mut work = run.read().unwrap();
     let options = run.prepare(&mut work, run.options(None).unwrap()).unwrap();
     let mut first = FirstPause::default();
@@ -258,5 +267,14 @@ fn a_checkpoint_of_an_earlier_release_resumes_with_the_command_that_wrote_it() {
     }
     let (said, report) = resume("--lenient");
     assert!(said.contains("goes on from 1.00 h"), "{said}");
-    assert_eq!(report.unwrap(), site.replay(&format!("{as_then} --checkpoint other")));
+    // Release 0.6 gives these results without a checkpoint. It does not drain, and ignores the time limits.
+    let report = report.unwrap();
+    assert_eq!(report["policy"], "borg-hybrid");
+    assert_eq!(report["end_s"], 26_110.0);
+    assert_eq!(
+        report["tasks"],
+        json!({ "begun": 237, "ended": 197, "running": 14, "waiting": 26, "held": 0 })
+    );
+    assert_near(&report["metrics"]["wait_s"]["mean"], 135_290.0 / 60.0, 1e-9);
+    assert_near(&report["metrics"]["cpu_allocation"]["value"], 0.914_711_796_246, 1e-9);
 }

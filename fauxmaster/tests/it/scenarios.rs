@@ -32,7 +32,7 @@ fn a_drained_log_has_all_its_jobs_from_time_0_each_counted_once() {
     assert_eq!(report["offered_load"], 520.0 / 4.0 / 20.0);
     assert_eq!(site.replay("--until 1h")["metrics"]["wait_s"], metrics["wait_s"]);
 
-    let cut = site.replay("--jobs jobs.csv");
+    let cut = site.replay("--drain=false --jobs jobs.csv");
     assert_eq!(site.column("jobs.csv", "final_state"), "finished running waiting");
     assert_eq!(cut["metrics"]["completion_time_s"]["censored"], 2);
     assert_eq!(cut["metrics"]["makespan_s"]["lower_bound"], true);
@@ -72,7 +72,7 @@ fn an_empty_start_places_by_priority_without_decision_time_and_keeps_pinned_task
     let initial = |priority, cores| Job { priority, ..Job::new(0, 3600, cores) };
     let jobs = [initial(0, 8.0), initial(9, 8.0), Job { runs_s: None, ..initial(11, 1.0) }];
     let site = Site::google(&[MACHINE; 2], &jobs);
-    assert!(site.replay("")["warnings"][0].as_str().unwrap().contains("placed only 0.0 %"));
+    assert_eq!(site.replay("--start recorded")["placed_by_policy"], 0.0);
     let report = site
         .replay("--accounting limits --start empty --drain --decision-time job=9s --tasks t.csv");
     assert_eq!(site.column("t.csv", "starting_time"), "4200.0 600.0 600.0");

@@ -2,9 +2,8 @@
 
 use crate::tables::{Job, Site, assert_near};
 
-/// Every job takes 10 s to decide.
-const SLOW: &str =
-    "--accounting limits --policy best-fit --decision-time job=10s --drain --tasks tasks.csv";
+/// Every job takes 10 s to decide, and averages cover the whole replay.
+const SLOW: &str = "--accounting limits --policy best-fit --decision-time job=10s --drain --average-until end --tasks tasks.csv";
 
 fn service(at_s: u64, cores: f64) -> Job {
     Job { priority: 9, ..Job::new(at_s, 100, cores) }
@@ -63,7 +62,7 @@ fn an_incremental_commit_keeps_what_all_or_nothing_gives_up() {
 fn nobody_is_preempted_and_a_job_without_room_is_abandoned() {
     let endless = Job { runs_s: None, ..Job::new(700, 0, 8.0) };
     let site = Site::google(&[(8.0, 32.0)], &[endless, service(800, 8.0)]);
-    let report = site.replay("--accounting limits --schedulers 1 --until 1h");
+    let report = site.replay("--accounting limits --schedulers 1 --until 1h --average-until end");
     assert_eq!(report["metrics"]["preemptions"]["value"], 0.0);
     assert_eq!(report["metrics"]["unscheduled_jobs"]["by_class"]["service"], 1.0);
     // 100 attempts of 105 ms in 3,000 s.
@@ -115,7 +114,10 @@ fn kube_schedulers_conflict_too() {
 #[test]
 fn a_batch_scheduler_of_the_bundled_cell_is_as_busy_as_arithmetic_says() {
     let site = Site::new("google-2011-4h");
-    let report = site.replay("--schedulers 1 --never-ran offer --children open-loop --sample 1");
+    let report = site.replay(
+        "--schedulers 1 --never-ran offer --children open-loop --sample 1 --policy borg-hybrid --start recorded \
+         --accounting reclaimed --after-eviction continue --pass-every 1s",
+    );
     assert_near(&report["metrics"]["scheduler_busyness"]["by_class"]["batch"], 0.052, 0.03);
 }
 

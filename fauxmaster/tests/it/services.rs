@@ -25,7 +25,7 @@ fn uneven_cell() -> Site {
 }
 
 #[test]
-fn both_systems_spread_services_over_machines_and_racks_only_on_request() {
+fn both_systems_spread_undeclared_services_over_machines_and_racks_only_on_request() {
     let site = uneven_cell();
     for policy in ["kube-1.34", "borg-hybrid"] {
         assert_eq!(metric(&site, &format!("--policy {policy} --racks 2"), "machine_exposure"), 1.0);
@@ -42,16 +42,6 @@ fn both_systems_spread_services_over_machines_and_racks_only_on_request() {
             0.5
         );
     }
-
-    let has_caveat = |options| {
-        String::from_utf8(site.run(&format!("replay --full {options} --trace")).stdout)
-            .unwrap()
-            .contains("bare pods")
-    };
-    assert_eq!(
-        ["--policy kube-1.34", "--policy kube-1.34 --spread-services", ""].map(has_caveat),
-        [true, false, false]
-    );
 }
 
 #[test]
@@ -143,14 +133,12 @@ fn failures_have_their_rates_and_are_the_same_under_every_policy() {
 #[test]
 fn replicas_recover_when_there_is_room_or_after_the_repair() {
     let jobs = "id,submit,duration,tasks web,0,30d,2";
-    let machines = "--machine-mtbf 3d --repair-time 2d --start-delay 5s";
+    let machines = "--machine-mtbf 3d --repair-time 2d --start-delay 5s --after-eviction continue";
     let two_days_s = 172_800.0;
     assert_eq!(metric(&site("30:cpu=2", jobs), machines, "recovery_max_s"), 5.0);
     assert_eq!(metric(&site("1:cpu=2", jobs), machines, "recovery_s"), two_days_s + 5.0);
-    assert_eq!(
-        metric(&site("30:cpu=2", jobs), "--racks 1 --rack-mtbf 3d --repair-time 2d", "recovery_s"),
-        two_days_s
-    );
+    let racks = "--racks 1 --rack-mtbf 3d --repair-time 2d --after-eviction continue";
+    assert_eq!(metric(&site("30:cpu=2", jobs), racks, "recovery_s"), two_days_s);
 
     let rented = site("0:cpu=2,max=2,price=1,boot=60s", jobs);
     assert_eq!(

@@ -137,7 +137,7 @@ fn load_aware_prefers_the_machine_that_uses_least_and_not_the_one_that_requests_
     let machine = |job| {
         machines(
             &site,
-            "replay --accounting limits --usage usage.csv --policy load-aware --tasks",
+            "replay --accounting limits --usage usage.csv --usage-clock trace --policy load-aware --tasks",
             job,
         )
     };

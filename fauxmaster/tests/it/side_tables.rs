@@ -47,14 +47,11 @@ fn the_tables_that_were_misread_pass_their_checks() {
 }
 
 #[test]
-fn gpus_draw_power_under_their_own_model_and_the_default_warns() {
+fn gpus_draw_power_except_under_the_linear_model() {
     let site = site("id,submit,duration,cpu,gpu,partition a,0,1h,8,6,g b,0,1h,4,0,c");
     let cluster = "--cluster 1:cpu=64,gpu=8,idle=1kW,peak=5kW,partition=g --cluster 1:cpu=8,idle=100,peak=300,partition=c";
-    assert_metric(&site, cluster, "energy_kwh", 1.5 + 0.2);
-    assert!(said(&site, cluster).contains("add --power-model gpu"));
-    let with_gpus = format!("{cluster} --power-model gpu");
-    assert_metric(&site, &with_gpus, "energy_kwh", 4.0 + 0.2);
-    assert!(!said(&site, &with_gpus).contains("--power-model"));
+    assert_metric(&site, cluster, "energy_kwh", 4.0 + 0.2);
+    assert_metric(&site, &format!("{cluster} --power-model linear"), "energy_kwh", 1.5 + 0.2);
 }
 
 #[test]

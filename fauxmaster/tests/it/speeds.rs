@@ -146,9 +146,9 @@ fn an_eviction_loses_the_work_since_the_last_checkpoint() {
     // `a` needs 100 s, has run for 70, and is back at 80 s.
     let site = site("m,1,1,0,t,", "duration,priority a,x,0,200,0 b,x,70,20,200", "speed x,t,2");
     for (options, end, held) in [
-        ("", 110, 110.0),
+        ("--after-eviction continue", 110, 110.0),
         ("--preemption-cost 6s", 116, 116.0),
-        ("--after-eviction restart", 180, 180.0),
+        ("", 180, 180.0),
         ("--checkpoint-interval 30s", 120, 120.0),
         ("--checkpoint-interval 30s --preemption-cost 6s", 126, 126.0),
     ] {
@@ -157,7 +157,10 @@ fn an_eviction_loses_the_work_since_the_last_checkpoint() {
         assert_near(&metric(&site, &options, "work_per_core_hour"), 220.0 / held, 1e-9);
     }
     assert_eq!(ends(&site, "--checkpoint-interval 30s"), "230 90");
-    assert_eq!(ends(&site, &format!("{SPEEDS} --start-delay 5s")), "125 85");
+    assert_eq!(
+        ends(&site, &format!("{SPEEDS} --start-delay 5s --after-eviction continue")),
+        "125 85"
+    );
 }
 
 fn absolute(site: &Site) -> String {

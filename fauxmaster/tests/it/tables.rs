@@ -76,12 +76,21 @@ impl Site {
         site
     }
 
-    /// Writes a job log without waits, of jobs by submission, run time and processors.
+    /// Writes a job log without waits, of jobs by submission, run time and processors. Their time limit is 500 s.
     pub(crate) fn swf(processors: u32, jobs: impl IntoIterator<Item = (u64, u64, u32)>) -> Self {
+        Self::swf_with_limit(processors, 500, jobs)
+    }
+
+    /// Does the same with another time limit, which is -1 for none.
+    pub(crate) fn swf_with_limit(
+        processors: u32,
+        limit_s: i64,
+        jobs: impl IntoIterator<Item = (u64, u64, u32)>,
+    ) -> Self {
         let site = Self::new("swf:@/log.swf");
         let jobs = (1..).zip(jobs).map(|(id, (at, runs, width)): (u32, _)| {
             format!(
-                "{id} {at} -1 {runs} {width} -1 -1 {width} 500 -1 1 {} -1 -1 -1 -1 -1 -1",
+                "{id} {at} -1 {runs} {width} -1 -1 {width} {limit_s} -1 1 {} -1 -1 -1 -1 -1 -1",
                 id % 2
             )
         });

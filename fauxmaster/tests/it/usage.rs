@@ -78,7 +78,7 @@ fn several_files_give_what_one_table_gives() {
 
     assert_eq!(several["metrics"], one["metrics"]);
     assert!(
-        site.refusal("replay --usage cpu.csv --usage model").contains("do not go with another")
+        site.refusal("replay --usage cpu.csv --usage model").contains("does not go with another")
     );
 }
 
@@ -111,7 +111,8 @@ fn rows_name_a_service_or_its_rows_and_other_tasks_use_their_requests() {
         ("service,time,cpu,ram web,0,3,0 gone,0,1,0", 4.0 / 8.0, "1 task, first c/0"),
         ("id,time,cpu,ram b,0,3,0 gone,0,1,0", 2.0 / 6.0, "2 tasks, first web/0"),
     ] {
-        let report = site(jobs, usage).replay(&format!("{USAGE} --policy best-fit"));
+        let options = format!("{USAGE} --policy best-fit --spread-services=false --lenient");
+        let report = site(jobs, usage).replay(&options);
         assert_near(metric(&report, "cpu_unserved"), unserved, 1e-12);
         assert!(report["warnings"].to_string().contains(without), "{}", report["warnings"]);
         assert!(report["notes"].to_string().contains("not replayed"), "{}", report["notes"]);
@@ -140,7 +141,7 @@ fn a_wrong_table_is_refused_with_its_line_and_field() {
 }
 
 #[test]
-fn a_traces_own_usage_is_measured_and_changes_neither_hash_nor_exit_code() {
+fn a_traces_own_usage_is_read_as_a_part_of_it() {
     let site = Site::google(&[(32.0, 128.0); 2], &[Job { count: 4, ..Job::new(900, 3000, 8.0) }]);
     let without = site.replay("--policy best-fit");
     let row = |index| format!("900000000,1200000000,0,{index},0,0.4,0.4{}", ",0".repeat(13));
@@ -148,11 +149,10 @@ fn a_traces_own_usage_is_measured_and_changes_neither_hash_nor_exit_code() {
     let report = site.replay("--policy best-fit");
     assert_near(metric(&report, "cpu_unserved"), 0.375, 1e-9);
     assert_eq!(metric(&report, "memory_shortages"), 10.0);
-    assert_eq!(report["trace_sha256"], without["trace_sha256"]);
+    assert_ne!(report["trace_sha256"], without["trace_sha256"]);
 
     site.write("task_usage/part-0.csv", [row(0), row(1).replace("0.4", "x")]);
-    assert!(site.replay("")["warnings"].to_string().contains("metrics of usage are missing"));
-    assert!(site.refusal("replay --usage trace").contains("part-0.csv:2"));
+    assert!(site.refusal("replay --warm-up 0s").contains("part-0.csv:2"));
 }
 
 #[test]

@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use crate::tables::{Site, assert_near};
 
-const ON_TRACE: &str = "--usage usage.csv --pass-every 0s --drain --check-invariants";
+const ON_TRACE: &str =
+    "--usage usage.csv --pass-every 0s --drain --check-invariants --usage-clock trace";
 const ON_PROGRESS: &str =
     "--usage usage.csv --pass-every 0s --drain --check-invariants --usage-clock progress";
 
@@ -41,14 +42,12 @@ fn a_job_that_waits_takes_its_usage_along() {
 
     assert_core_hours(&on_trace, 3.0);
     assert_core_hours(&on_progress, 6.0);
-    assert!(warns_of(&on_trace, "usage_left_behind"));
-    assert!(!warns_of(&on_progress, "usage_left_behind"));
-    assert_eq!(site.replay(&format!("{ON_TRACE} --usage-clock trace")), on_trace);
+    assert_eq!(site.replay("--usage usage.csv --check-invariants"), on_progress);
     assert!(site.refusal("replay --usage-clock progress").contains("add --usage FILE"));
 }
 
 #[test]
-fn there_is_no_warning_if_the_clock_makes_no_difference() {
+fn the_clock_makes_no_difference_without_a_wait_or_to_constant_usage() {
     let on_time = site("id,submit,duration,cpu a,0,1h,4", "id,time,cpu a,0,3 a,1800,1");
     let constant = site(
         "id,submit,duration,cpu a,0,1h,4 b,0,1h,4",
@@ -57,7 +56,6 @@ fn there_is_no_warning_if_the_clock_makes_no_difference() {
     for site in [on_time, constant] {
         let [on_trace, on_progress] = [ON_TRACE, ON_PROGRESS].map(|options| site.replay(options));
         assert_eq!(on_trace["metrics"], on_progress["metrics"]);
-        assert!(!warns_of(&on_trace, "usage_left_behind"));
     }
 }
 
@@ -69,11 +67,8 @@ fn usage_counts_from_the_recorded_start_whatever_else_is_replayed() {
     let report = alone.replay(&format!("{ON_PROGRESS} --events events"));
     assert_core_hours(&report, 1.5);
     assert!(!warns_of(&report, "tasks_without_usage"));
-    assert!(warns_of(&alone.replay(ON_TRACE), "usage_left_behind"));
 
     assert_core_hours(&alone.replay(&format!("{ON_PROGRESS} --load 2")), 3.0);
-    let recorded = alone.replay("--usage usage.csv --recorded");
-    assert!(!warns_of(&recorded, "usage_left_behind"));
     let of_events = Site { trace: "google-2011:events".to_owned(), ..alone };
     assert_core_hours(&of_events.replay("--pass-every 0s --drain --usage-clock progress"), 1.5);
 
@@ -104,7 +99,6 @@ fn a_service_stays_on_the_clock_of_the_trace() {
     );
     let [on_trace, on_progress] = [ON_TRACE, ON_PROGRESS].map(|options| site.replay(options));
     assert_eq!(on_trace["metrics"], on_progress["metrics"]);
-    assert!(!warns_of(&on_trace, "usage_left_behind"));
 }
 
 #[test]
@@ -134,8 +128,6 @@ fn a_slowed_job_takes_longer_for_the_same_usage() {
     let report = site.replay(&format!("{ON_PROGRESS} --cpu-contention --jobs out.csv"));
 
     assert_eq!(site.column("out.csv", "finish_time").parse(), Ok(5310.0));
-    let on_trace = site.replay("--usage usage.csv --pass-every 0s --cpu-contention --until 40m");
-    assert!(warns_of(&on_trace, "usage_left_behind"));
     let (busy_s, calm_s) = (3487.5, 5310.0 - 3487.5);
     assert_core_hours(&report, (4.0 * busy_s + 2.0 * calm_s) / 3600.0);
     let unserved = 4.0 * busy_s / (8.0 * busy_s + 2.0 * calm_s);

@@ -389,12 +389,12 @@ pub(super) fn google_tables(dice: &mut Dice, folder: &Path) -> String {
 
     let trace = dice.whole_or_part(&format!("google-2011:{}", folder.display()));
     if dice.one_in(6) {
-        return format!("{trace} --lenient --recorded{}", dice.some_of(2, &["--usage trace"]));
+        return format!("{trace} --lenient --recorded");
     }
     let own = dice
         .some_of(4, &["--start empty --offered-load 0.7", "--machines-fail 2", "--cpu-contention"]);
     let usage = match dice.one_in(3) {
-        true => " --usage trace".to_owned(),
+        true => String::new(),
         false => dice.usage_table((1..700).map(|job| job.to_string()), folder),
     };
     format!("{trace} --lenient {}{own}{usage}", dice.options().replace(" --usage model", ""))

@@ -12,6 +12,7 @@ use fauxmaster::measure::Command;
 use fauxmaster::run::{Run, RunConfig};
 use fauxmaster::work::Work;
 use proptest::prelude::*;
+use replay::demand::PlainDemand;
 use replay::records::{AttemptRecord, JobRecord, TaskRecord};
 use replay::{Paused, Watch, offered_load};
 use traces::history::History;
@@ -79,7 +80,15 @@ fn replay(
     if !work.recording.gangs {
         let by_replay =
             offered_load::measure(work.stretches(false, None).as_mut(), &options, &mut ())?;
-        assert_eq!(work.offered_load(&options)?, by_replay);
+        if !run.trace.contains("jobs:") {
+            assert_eq!(work.offered_load(&options)?, by_replay);
+        } else if !work.is_streamed()
+            && let Some(mut demand) = PlainDemand::new(&work.recording, &options)
+        {
+            // A table reports this load only if its arrivals cannot be scaled. Otherwise it has that of a job log.
+            demand.add_whole(&work.recording);
+            assert_eq!(demand.offered_load().unwrap_or(by_replay), by_replay);
+        }
     }
     let (mut log, paused) =
         (Log::default(), paused.map(|text| serde_json::from_str(text).unwrap()));
