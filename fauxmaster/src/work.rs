@@ -448,6 +448,10 @@ impl Work {
         {
             report.warnings.push(Warning::OfferedLoadMissed { load: load.value, wanted });
         }
+        // A window of a running cell always ends with a short queue, which the report counts.
+        if !self.name.traits().is_job_log && report.tasks.waiting * 100 < report.tasks.begun {
+            report.warnings.retain(|warning| !matches!(warning, Warning::TasksLeftWaiting { .. }));
+        }
         // A search ends at the edge of overload, and a batch queue is there to absorb it.
         let is_of_a_log = self.scenario.is_recorded && !self.recording.log.starts.is_empty();
         let queues = is_of_a_log

@@ -30,7 +30,7 @@ use rand::RngExt;
 use replay::both::Both;
 use replay::offered_load::machine_count;
 use replay::{Options, Report, Watch};
-use scheduler::Policy;
+use scheduler::{Policy, QueueOrder};
 use traces::Trace;
 use traces::stream::Sizes;
 use warnings::{Problem, problem};
@@ -40,7 +40,7 @@ use self::inflation::InflateShape;
 pub use self::names::{Form, Quantity, main_metrics, quantity};
 use self::values::Extent;
 pub use self::values::{Curve, Measured, Number};
-use crate::args::{CompactShape, PackShape, StartName, TraceArgs, something_runs};
+use crate::args::{CompactShape, PackShape, QueueName, StartName, TraceArgs, something_runs};
 use crate::kube::final_drain::LastState;
 use crate::kube::real::{self, RealScheduler};
 use crate::metered::Coverage;
@@ -220,11 +220,26 @@ impl Setup {
     /// # Errors
     /// As [`Setup::check`].
     pub fn settled(&self, input: &Input, custom: Option<Policy>) -> anyhow::Result<Self> {
-        let (Shape::Replay(run), Read::History(work)) = (&self.shape, &input.0) else {
-            return Ok(self.clone());
-        };
-        let policy = run.options(self.with_model_of_real(custom))?.policy;
-        Ok(Self { shape: Shape::Replay(Box::new(run.settled(work, &policy)?)), ..self.clone() })
+        let (mut setup, custom) = (self.clone(), self.with_model_of_real(custom));
+        match (&mut setup.shape, &input.0) {
+            (Shape::Replay(run), Read::History(work)) => {
+                **run = run.settled(work, &run.options(custom)?.policy)?;
+            }
+            (
+                Shape::Pack(PackShape { policy, .. })
+                | Shape::Compact(CompactShape { policy, .. }, _),
+                _,
+            ) if policy.queue.is_none() => {
+                let (queue, name) = match policy.policy(custom)?.queue {
+                    QueueOrder::Fifo => (QueueName::Fifo, "fifo"),
+                    QueueOrder::RoundRobin => (QueueName::RoundRobin, "round-robin"),
+                };
+                policy.queue = Some(queue);
+                setup.defaults.push(format!("--queue={name}"));
+            }
+            _ => {}
+        }
+        Ok(setup)
     }
 
     /// Returns arguments that state the settings which the options have left to a default. They may state others too.

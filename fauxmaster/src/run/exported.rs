@@ -1,12 +1,14 @@
 //! The settings that an export carries: a replay writes its own, and takes those of its trace as defaults.
 
 use anyhow::{Context, ensure};
+use clap::builder::TypedValueParser;
 use replay::{Options, Scenario};
 use scheduler::Policy;
 use serde_json::{Map, Value};
 use traces::google_2019::settings::ExportSettings;
 
 use super::config::UNSTATED;
+use super::stored::OWN_ORDER;
 use super::{Edition, Run, RunConfig};
 
 /// The options about the scheduler and the time that counts. Another value for the first of a group leaves all of that group out.
@@ -178,6 +180,15 @@ fn checked(options: &Map<String, Value>, edition: Edition) -> anyhow::Result<Run
     }
     let policy = config.policy_name();
     ensure!(is_built_in(policy), "field `options.policy`: {policy:?} is no built-in policy");
+    if let Some(queue) = config.queue.as_deref() {
+        let queues = super::queues();
+        let mut known = queues.possible_values().into_iter().flatten();
+        ensure!(
+            known.any(|value| value.get_name() == queue)
+                || edition == Edition::V0_6 && queue == OWN_ORDER,
+            "field `options.queue`: there is no queue {queue:?}"
+        );
+    }
     ensure!(config.sample != Some(0), "field `options.sample`: it is at least 1");
     let run = config.clone().unchecked();
     run.queueing()?;
