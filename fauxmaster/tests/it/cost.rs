@@ -424,8 +424,7 @@ fn a_bare_history_can_be_completed() {
 #[test]
 fn the_index_of_scores_finds_machines_that_are_rented_later() {
     let site = site_with_catalogues();
-    let options =
-        "--catalogue labelled.csv --autoscaler cluster-autoscaler-style --policy best-fit";
+    let options = "--catalogue labelled.csv --autoscaler cluster-autoscaler-style --policy best-fit --spot-rate 0";
     site.replay(&format!("{options} --tasks indexed.csv"));
     site.replay(&format!("{options} --tasks scanned.csv --no-index"));
     assert_eq!(site.rows("indexed.csv"), site.rows("scanned.csv"));

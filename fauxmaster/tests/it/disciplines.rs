@@ -218,13 +218,13 @@ fn a_gang_is_preempted_as_a_whole_for_a_single_task() {
 fn one_pool_reports_what_a_task_for_each_processor_does() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
     let jobs: Vec<_> = (0..200)
-        .map(|at| (at * 90, random.random_range(0..700), random.random_range(1..=17)))
+        .map(|at| (at * 90, random.random_range(0..700), random.random_range(1..=16)))
         .collect();
     let site = Site::swf(16, jobs);
     for queue in ["fifo", "easy --drain", "srtf --preemption-cost 3s"] {
         let [pool, tasks] = ["", "--per-processor"].map(|model| {
             let mut report = site.replay(&format!(
-                "--queue {queue} --policy borg-hybrid --lenient {model} --jobs out.csv --sample-every 20m"
+                "--queue {queue} --policy borg-hybrid {model} --jobs out.csv --sample-every 20m"
             ));
             // A task is large or not beside a machine, and a pool has none.
             report["metrics"]["large_task_wait_s"].take();

@@ -136,7 +136,10 @@ fn a_gang_that_fits_nowhere_does_not_prolong_a_drain() {
         for market in ["--spot-series spot.csv", "--spot-rate 0.1"] {
             let types =
                 "--cluster 1:cpu=2,price=1 --cluster 0:cpu=2,price=1,max=2,spot=true,type=s";
-            let report = site.replay(&format!("{types} --autoscaler {autoscaler} {market}"));
+            // Under reclamation, jobs that fit nowhere stay in the replay.
+            let report = site.replay(&format!(
+                "{types} --autoscaler {autoscaler} {market} --accounting reclaimed"
+            ));
             assert_eq!(report["end_s"], 1800.0, "{autoscaler} {market}");
             assert!(report["warnings"].to_string().contains("even on all machines up to `max`"));
         }
@@ -246,8 +249,10 @@ fn a_machine_expires_unless_its_task_would_then_restart_for_ever() {
 #[test]
 fn a_slow_scheduler_may_take_hours_to_give_up_on_a_job() {
     let site = jobs("submit,duration,cpu 0,10,1 5,10,50");
-    let report =
-        site.replay("--cluster 1:cpu=2 --schedulers 2 --decision-time job=90s --check-invariants");
+    // Under reclamation, jobs that fit nowhere stay in the replay.
+    let report = site.replay(
+        "--cluster 1:cpu=2 --schedulers 2 --decision-time job=90s --accounting reclaimed --check-invariants",
+    );
     assert!(
         report["end_s"].as_f64() > Some(9000.0)
             && report["warnings"].to_string().contains("abandoned")

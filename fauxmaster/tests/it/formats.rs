@@ -258,9 +258,9 @@ fn a_job_starts_when_all_before_it_have_ended_also_in_resamples_and_after_a_paus
     assert_eq!(json(folder.path(), &format!("{line} --checkpoint saved"))["end_s"], 10_200.0);
     let line = "replay --trace j.csv --cluster 9:cpu=1 --pass-every 0s";
     assert_eq!(json(folder.path(), &format!("{line} --children open"))["end_s"], 5_000.0);
-    assert!(
-        run(folder.path(), &format!("{line} --columns gpu=1")).2.contains("2 tasks never arrived")
-    );
+    // Under reclamation, jobs that fit nowhere stay in the replay.
+    let stuck = format!("{line} --columns gpu=1 --accounting reclaimed");
+    assert!(run(folder.path(), &stuck).2.contains("2 tasks never arrived"));
     assert!(
         run(folder.path(), &format!("{line} --columns tasks=5000000"))
             .2

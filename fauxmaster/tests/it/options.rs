@@ -9,7 +9,7 @@ use crate::tables::{Job, Site};
 const POLICIES: [&str; 4] = ["borg-hybrid", "kube-default", "random-fit", "best-fit+optimizer"];
 
 /// Each option with the policies and formats where the right result is the same as without it.
-const OPTIONS: [(&str, &[&str]); 30] = [
+const OPTIONS: [(&str, &[&str]); 31] = [
     ("--machine-mtbf 1h --repair-time 5m", &[]),
     ("--racks 2 --rack-mtbf 20m", &[]),
     ("--accounting right-sized", &[]),
@@ -23,7 +23,6 @@ const OPTIONS: [(&str, &[&str]); 30] = [
     ("--offered-load 0.5", &[]),
     ("--load 1.5", &[]),
     ("--cells 2", &[]),
-    ("--drain", &[]),
     ("--until 9h", &[]),
     ("--sample-every 10m", &[]),
     ("--seed 2", &[]),
@@ -35,14 +34,17 @@ const OPTIONS: [(&str, &[&str]); 30] = [
     // All jobs are production, whose limits have to fit anyway.
     ("--usage-ratio cpu=0.5,ram=0.5", &["swf"]),
     ("--band-ratio production:cpu=0.5,ram=0.5", &["swf"]),
-    // It is their own order already, or there is one user.
-    ("--queue fifo", &["kube-default", "random-fit", "swf", "openb", "alibaba-2017"]),
-    ("--queue round-robin", &["borg-hybrid", "best-fit+optimizer", "openb", "alibaba-2017"]),
+    // It is the default of these formats.
+    ("--drain", &["swf", "openb", "alibaba-2017"]),
+    ("--drain=false", &["google-2011"]),
+    ("--queue fifo", &["google-2011", "openb", "alibaba-2017"]),
+    // There is one user.
+    ("--queue round-robin", &["openb", "alibaba-2017"]),
     // Jobs have one task, or machines one processor.
     ("--spread", &["openb", "swf"]),
     // These formats have no initial tasks, no second priority and no machine failures.
-    ("--start empty", &["swf", "openb", "alibaba-2017"]),
-    ("--after-eviction restart", &["swf", "openb", "alibaba-2017"]),
+    ("--start recorded", &["swf", "openb", "alibaba-2017"]),
+    ("--after-eviction continue", &["swf", "openb", "alibaba-2017"]),
     ("--grace-period 20s", &["swf", "openb", "alibaba-2017"]),
     ("--machines-fail 3x", &["swf", "openb", "alibaba-2017"]),
 ];

@@ -60,11 +60,16 @@ fn a_drain_ends_beside_endless_tasks_and_names_what_fits_nowhere() {
         assert_eq!(site.column("jobs.csv", "final_state"), "running waiting waiting finished");
     }
     let said = |site: &Site| {
-        String::from_utf8(site.run("replay --warm-up 0s --accounting limits --trace").stderr)
-            .unwrap()
+        String::from_utf8(
+            site.run("replay --warm-up 0s --accounting limits --lenient --trace").stderr,
+        )
+        .unwrap()
     };
     assert!(said(&site).contains("no machine fits 1 task: 1/0\n"), "{}", said(&site));
-    assert!(said(&Site::swf(2, [(0, 9, 3), (1, 9, 2)])).contains("gangs of 3 tasks: 1/0"));
+    assert!(
+        said(&Site::swf(2, [(0, 9, 3), (1, 9, 2)]))
+            .contains("leaves out 1 job that not even the empty cell holds: 1\n")
+    );
 }
 
 #[test]

@@ -196,7 +196,7 @@ fn a_search_names_the_task_that_decides_it_or_that_fits_nowhere() {
         }
     }
     let said = site("9:cpu=8", &jobs("1,1,1")).refusal("replay --fewest-machines");
-    assert!(said.contains("no machine has a GPU, which whale/0 needs"), "{said}");
+    assert!(said.contains(r#"such as "whale": it needs gpu=1 on one machine"#), "{said}");
 }
 
 #[test]

@@ -82,14 +82,15 @@ fn a_series_that_misses_the_trace_comes_with_the_option_that_moves_it() {
 }
 
 #[test]
-fn throughputs_are_doubted_until_the_recording_type_is_named() {
+fn throughputs_are_refused_until_the_recording_type_is_named() {
     let site = site("id,submit,duration,gpu,kind a,0,1h,1,resnet");
     site.write(
         "rates.csv",
         ["kind,machine_type,speed", "resnet,v100,800", "resnet,t4,200", "ResNet50,t4,1"],
     );
     let options = "--cluster 1:cpu=8,gpu=1,type=t4 --speeds rates.csv";
-    let doubts = said(&site, options);
+    assert!(site.refusal(&format!("replay {options}")).contains("look like throughputs"));
+    let doubts = said(&site, &format!("{options} --lenient"));
     assert!(
         doubts.contains("look like throughputs") && doubts.contains("kinds, such as \"ResNet50\""),
         "{doubts}"
@@ -108,7 +109,10 @@ fn a_job_that_misses_a_size_by_gb_against_gib_is_reported() {
     site.write("types.csv", ["type,cpu,mem_gb,price", "small,8,32,1", "large,16,64,2"]);
     let options = "--autoscaler per-task --catalogue types.csv";
     assert!(said(&site, options).contains("misses machines of 32 GB"));
-    assert!(said(&site, "--cluster 2:cpu=8,ram=32G").contains("write Gi in --cluster"));
+    assert!(
+        said(&site, "--cluster 2:cpu=8,ram=32G --columns nodes=-")
+            .contains("write Gi in --cluster")
+    );
     let binary = format!("{options} --columns catalogue.ram=mem_gb:GiB");
     assert_metric(&site, &binary, "cost", 1.0);
     assert!(!said(&site, &binary).contains("misses"));
@@ -119,7 +123,7 @@ fn columns_reach_the_tables_beside_a_trace_of_any_format() {
     let site = Site::openb(1, [(0, 3600, 0)]);
     site.write("types.csv", ["type,cpu,memory,gpu,fee", "one,8,64,2,3"]);
     let options = "--autoscaler per-task --catalogue types.csv --warm-up 0s --columns catalogue.ram=memory:GiB,catalogue.price=fee";
-    let said = said(&site, &format!("{options},carbon.time=when"));
+    let said = said(&site, &format!("{options},carbon.time=when --full"));
     assert!(
         said.contains("64 GiB of memory and 2 GPUs, for 3 per hour")
             && said.contains("no effect without --carbon"),
@@ -166,7 +170,10 @@ fn the_columns_of_a_spot_table_can_be_chosen_and_ignored() {
     let options = options.replace("small", "m5.large");
     let chosen = format!("{options} --columns spot.m5.large=Free_zone_b");
     assert_metric(&site, &chosen, "makespan_s", 1000.0);
-    assert!(said(&site, &chosen).contains("spot.time=time,spot.m5.large=Free (zone b)"));
+    assert!(
+        said(&site, &format!("{chosen} --full"))
+            .contains("spot.time=time,spot.m5.large=Free (zone b)")
+    );
     let refusal = site.refusal(&format!("replay {options} --columns spot.m6=Free_zone_b"));
     assert!(refusal.contains(r#"the spot types "m5.large""#), "{refusal}");
 }

@@ -51,7 +51,7 @@ fn every_listing_of_nodes_gives_the_same_machines_in_both_places() {
     for listing in listings() {
         for (trace, options) in [("sacct:nodes,jobs", ""), ("./jobs", "--slurm-conf nodes")] {
             let site = site(trace, &listing, JOBS);
-            let said = said(&site, &format!("--brief {options}"));
+            let said = said(&site, &format!("--full {options}"));
             assert!(
                 said.contains("3 machines with 96 cores, 3 GiB of memory and 12 GPUs (a100, t4)"),
                 "{listing}: {said}"
@@ -158,7 +158,8 @@ fn abridged_and_cut_listings_are_read_or_doubted() {
         ("NODELIST|CPUS\ncompute-no|4\ncompute-no|4", "names may be cut off"),
         ("NODELIST|CPUS|GRES\nn|4|gpu:nvidia_a100-sxm4", "GRES has no count"),
     ] {
-        let said = said(&site("sacct:nodes,jobs", listing, JOBS), "");
+        // Under reclamation, jobs that fit nowhere stay in the replay.
+        let said = said(&site("sacct:nodes,jobs", listing, JOBS), "--full --accounting reclaimed");
         assert!(said.contains(words), "{listing}: {said}");
     }
     let slices = site("nodes,jobs", "NODELIST|CPUS|GRES\nn|32|gpu:a100_1g.5gb:7", JOBS);

@@ -74,7 +74,10 @@ fn usage_counts_from_the_recorded_start_whatever_else_is_replayed() {
 
     // A window skips the first quarter of the job's work. The other job has no rows, and uses its request.
     let in_window = site(&format!("{jobs} b,,7200,7200,1h,1"), usage);
-    assert_core_hours(&in_window.replay(&format!("{ON_PROGRESS} --from 15m")), 1.25 + 1.0);
+    assert_core_hours(
+        &in_window.replay(&format!("{ON_PROGRESS} --from 15m --lenient")),
+        1.25 + 1.0,
+    );
     let beside_service = site(&format!("{jobs} b,web,7200,7200,1h,1"), usage);
     // The second reading may come from the cache.
     for _ in 0..2 {

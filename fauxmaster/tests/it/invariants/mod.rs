@@ -25,7 +25,8 @@ use fauxmaster::work::Work;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use replay::Options;
+use replay::{Failure, Options};
+use warnings::Code;
 
 use self::options::Choice;
 use self::tables::Tables;
@@ -135,12 +136,23 @@ impl Case {
         };
         let options = match run.prepare(&mut work, options) {
             Ok(options) => options,
-            Err(error) if error.is::<replay::Failure>() => return Err(error),
+            Err(error) if error.is::<Failure>() => return Err(error),
             Err(_) => return Ok(false),
         };
 
         let mut tables = Tables::default();
-        let report = work.replay(&options, &mut tables, false, None)?;
+        let report = match work.replay(&options, &mut tables, false, None) {
+            // Some refusals are known only after the replay.
+            Err(Failure::Stopped(problem))
+                if matches!(
+                    problem.code(),
+                    Code::WarmUpTooLong | Code::MissingOption | Code::UnfitTrace
+                ) =>
+            {
+                return Ok(false);
+            }
+            result => result?,
+        };
         tables.check_metrics(&report, &work.recording, &run)?;
 
         let mut with_pauses = Tables::default();

@@ -104,7 +104,7 @@ fn usage_that_is_longer_than_a_buffer_needs_the_temporary_folder() {
     let rows = (0..70_000).map(|time| format!("j0,{time},0.5\n"));
     let table = rows.fold("id,time,cpu\n".to_owned(), |table, row| table + &row);
     fs::write(lab.0.path().join("usage.csv"), table).unwrap();
-    assert!(lab.run("", "--usage usage.csv").err.contains("use 50.0 %"));
+    assert!(lab.run("", "--usage usage.csv").out.contains("use 50.0 %"));
     assert_refused(
         &lab.run("TMPDIR=$PWD/none", "--usage usage.csv --lenient"),
         &["/none: cannot keep a long trace", "TMPDIR"],
