@@ -114,7 +114,7 @@ fn a_brief_result_has_one_table_one_line_about_skipped_cases_and_the_page() {
 
 #[test]
 fn a_failed_control_is_an_error_and_an_unsolved_case_no_tie() {
-    let small = "until: 2h, cluster: '1:cpu=20,ram=1Ti,gpu=1' }";
+    let small = "until: 2h, cluster: '1:cpu=20,ram=1Ti,gpu=1', accounting: reclaimed }";
     let site = Site::new(&SUITE.replace("until: 2h }", small));
     let left_out = "which favours the policies with censored results: pods";
     let said = site.run(&format!("{RUN} --cases pods,packed --scores-only --out out"));

@@ -154,7 +154,7 @@ fn the_users_cell_keeps_its_jobs_and_its_settings_and_exports_the_workload() {
     place.write_jobs(
         "slow,0,9000,3,1,0,100, gang,0,10,6,2,0,, small,0,10,1,1,0,, last,0,10,1,1,0,,small",
     );
-    place.json(&format!("{play} --queue fcfs"));
+    place.json(&format!("{play} --queue fcfs --columns requested=time_limit:s"));
     place.assert_ends("slow:0 gang:0 small:0 last:0");
     assert_eq!(borgcfg("settings"), settings);
 

@@ -183,13 +183,13 @@ options: { trace: 'cell:cell.yaml', accounting: reclaimed, usage-ratio: 'cpu=0.5
 vary: { policy: [best-fit, e-pvm] }
 seeds: 1
 figures:
-  - { name: own, kind: strip, metric: machines, caption: '${policy}: ${usage-ratio.cpu%}, ${pending-allowance%}, ${x}' }
+  - { name: own, kind: strip, metric: machines, caption: '${policy}: ${usage-ratio.cpu%}, ${pending-share}, ${x}' }
   - { name: plain, kind: bars, x: policy, metric: machines }",
     );
     let said = site.run("run study.yaml --out out");
     assert!(said.contains("warning: the caption of `own` keeps `${x}`"), "{said}");
     let page = site.read("out/index.html").replace('\u{a0}', " ");
-    assert!(page.contains("<figcaption>best-fit, e-pvm: 50 %, 0.2 %, ${x}"), "{page}");
+    assert!(page.contains("<figcaption>best-fit, e-pvm: 50 %, 0.2%, ${x}"), "{page}");
     assert!(
         page.contains("<figcaption>Machines needed. Options: accounting=reclaimed; "),
         "{page}"

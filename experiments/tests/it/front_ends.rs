@@ -27,9 +27,10 @@ fn name_of(key: &str, statistic: &str) -> String {
     format!("{key}.{statistic}").trim_end_matches(".value").to_owned()
 }
 
-fn alone(site: &Site, options: &[&str]) -> Metrics {
+/// Replays the job log with these options and no others.
+fn bare(site: &Site, options: &[&str]) -> Metrics {
     let trace = format!("--trace=swf:{}", site.path("log.swf").display());
-    let line = options.iter().copied().chain([&*trace, "--queue=easy", "--drain", "--warm-up=0s"]);
+    let line = options.iter().copied().chain([&*trace]);
     let config = RunConfig::from_arg_matches(&Command::Replay.parser().get_matches_from(line));
     let run = config.unwrap().resolve().unwrap();
     let mut work = run.read().unwrap();
@@ -37,6 +38,11 @@ fn alone(site: &Site, options: &[&str]) -> Metrics {
     let report = work.replay(&options, &mut (), false, None).unwrap();
     let rows = report.metrics.rows().into_iter().filter(|it| it.by == "all");
     rows.map(|it| (name_of(it.metric.key, it.statistic), it.value)).collect()
+}
+
+/// Does the same with the options of [`study`]. Nodes become empty only after the last arrival.
+fn alone(site: &Site, options: &[&str]) -> Metrics {
+    bare(site, &[options, &["--queue=easy", "--average-until=end"]].concat())
 }
 
 /// Returns those metrics of a study's policy that `like` has.
@@ -48,24 +54,44 @@ fn of_study(site: &Site, policy: &str, like: &Metrics) -> Metrics {
 
 fn study(policies: &str) -> String {
     format!(
-        "run: replay\noptions: {{ trace: 'swf:log.swf', queue: easy, drain: true, warm-up: 0s, average-until: end }}\n\
+        "run: replay\noptions: {{ trace: 'swf:log.swf', queue: easy, average-until: end }}\n\
          vary: {{ policy: [{policies}] }}\nseeds: 1\n"
     )
 }
 
 #[test]
-fn all_policies_of_a_comparison_get_the_same_model_of_the_machines() {
-    let site = site("");
-    let [pooled, placed] = [alone(&site, &[]), alone(&site, &["--per-processor"])];
-    assert_ne!(pooled["empty_machines"], placed["empty_machines"]);
-    for (policies, expected) in [("borg-hybrid", &pooled), ("borg-hybrid,e-pvm", &placed)] {
-        site.write("study.yaml", &study(policies));
-        site.run("run study.yaml --out study");
-        assert_eq!(&of_study(&site, "borg-hybrid", expected), expected, "{policies}");
-        site.run("verify study");
+fn a_study_and_a_single_replay_have_the_same_defaults() {
+    let site = site("run: replay\noptions: { trace: 'swf:log.swf' }\nseeds: 1\n");
+    site.run("run study.yaml --out study");
+    let own = bare(&site, &[]);
+    assert!(own["wait_s.mean"] > 0.0);
+    let rows = site.rows("study/results.csv");
+    let shared = rows.iter().filter(|row| own.contains_key(&row["metric"]));
+    let found: Metrics =
+        shared.map(|row| (row["metric"].clone(), row["value"].parse().unwrap())).collect();
+    assert_eq!(found, own);
+}
+
+#[test]
+fn all_runs_of_a_comparison_get_the_same_model_of_the_machines() {
+    let site = site(&study("borg-hybrid, e-pvm"));
+    let pooled = alone(&site, &[]);
+    site.run("run study.yaml --out study");
+    for policy in ["borg-hybrid", "e-pvm"] {
+        assert_eq!(of_study(&site, policy, &pooled), pooled, "{policy}");
     }
-    let other = alone(&site, &["--policy=e-pvm"]);
-    assert_eq!(of_study(&site, "e-pvm", &other), other);
+    site.run("verify study");
+
+    // Sampling needs single nodes.
+    let levels = "{ all: { policy: e-pvm }, some: { policy: e-pvm, sample: 2 } }";
+    site.write("study.yaml", &study("").replace("[]", levels));
+    site.run("run study.yaml --out study");
+    let placed = alone(&site, &["--policy=e-pvm", "--per-processor"]);
+    assert_ne!(pooled["empty_machines"], placed["empty_machines"]);
+    assert_eq!(of_study(&site, "all", &placed), placed);
+    let sampled = alone(&site, &["--policy=e-pvm", "--sample=2"]);
+    assert_eq!(of_study(&site, "some", &sampled), sampled);
+    site.run("verify study");
 }
 
 #[test]
@@ -86,10 +112,11 @@ fn results_from_before_pools_were_shared_are_verified_on_single_processors() {
 
 #[test]
 fn a_profile_of_kube_scheduler_is_a_policy_of_a_study() {
-    let site = site(&study("kube-1.36, 'kube:packing.yaml'"));
+    let policies = study("kube-1.36, 'kube:packing.yaml'");
+    let site = site(&policies.replace("queue: easy", "queue: easy, per-processor: true"));
     site.run("run study.yaml --out study");
     let profile = format!("--policy=kube:{}", site.path("packing.yaml").display());
-    let own = alone(&site, &[&profile]);
+    let own = alone(&site, &[&profile, "--per-processor"]);
     assert_eq!(of_study(&site, "kube:packing.yaml", &own), own);
     assert!(own["empty_machines"] > of_study(&site, "kube-1.36", &own)["empty_machines"]);
 

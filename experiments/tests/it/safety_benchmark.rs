@@ -16,7 +16,7 @@ cases:
   pods: { options: { trace: 'generated:gpu,scale=0.2,seed=${seed}', until: 1h } }
   busy:
     question: safety
-    options: { trace: 'jobs:jobs.csv', usage: usage.csv, cluster: '6:cpu=4,ram=8Gi', racks: 2 }
+    options: { trace: 'jobs:jobs.csv', usage: usage.csv, cluster: '6:cpu=4,ram=8Gi', racks: 2, spread-services: false }
   safe:
     question: safe-capacity
     factors: [0.25, 0.5, 1]
@@ -24,6 +24,7 @@ cases:
       trace: 'jobs:jobs.csv'
       usage: usage.csv
       cluster: '6:cpu=4,ram=8Gi'
+      spread-services: false
       accounting: right-sized
       usage-ratio: 'cpu=${factor},ram=1'
 ";

@@ -4,8 +4,6 @@
 
 use std::fs;
 
-use fauxmaster::metrics::distinct;
-
 use crate::site::{Row, Site};
 
 /// Ann's four long jobs fill one machine, and Bob's two short ones wait for them unless users take turns.
@@ -14,8 +12,7 @@ const TWO_USERS: &str = "submit,duration,cpu,user\n0,1000,1,ann\n0,1000,1,ann\n0
 /// Jobs arrive for 100 s, in which one of four cores is busy. The last two run for another 1,900 s, one after the other.
 const LONG_TAIL: &str = "submit,duration,cpu\n0,100,1\n100,950,4\n100,950,4\n";
 
-const ON_ONE_MACHINE: &str =
-    "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4', pass-every: 0s }\n";
+const ON_ONE_MACHINE: &str = "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4' }\n";
 
 fn site(jobs: &str, study: &str) -> Site {
     let site = Site::new(study);
@@ -47,46 +44,45 @@ fn assert_cautions(site: &Site, words: &str) {
 }
 
 #[test]
-fn a_warning_of_the_runs_appears_once_with_its_cure_and_the_default_needs_none() {
-    let study = format!(
-        "{ON_ONE_MACHINE}vary: {{ policy: [best-fit, e-pvm] }}\nmetrics: [cpu_allocation, wait_s.max]\n"
-    );
-    let site = site(LONG_TAIL, &study.replace("pass-every", "average-until: end, pass-every"));
-    assert_cautions(&site, "after the end of the trace");
-    assert_cautions(
-        &site,
-        "by `average-until: arrivals`, or stop the replay there with `until: 100s`",
-    );
-    assert_eq!(distinct(values(&site, "cpu_allocation")), [(100.0 + 4.0 * 1900.0) / 8000.0]);
+fn a_warning_of_the_runs_appears_once_with_its_cure() {
+    let study = ON_ONE_MACHINE.replace("trace", "queue: easy, trace");
+    let site = site(LONG_TAIL, &format!("{study}vary: {{ policy: [best-fit, e-pvm] }}"));
+    assert_cautions(&site, "take the results as a bound, which no real scheduler reaches");
+}
 
-    site.write("study.yaml", &study);
-    assert!(!site.run("run study.yaml --out out").contains("after the end of the trace"));
-    assert_eq!(distinct(values(&site, "cpu_allocation")), [0.25]);
-    assert_eq!(distinct(values(&site, "wait_s.max")), [950.0], "the waits cover the whole drain");
-    site.run("verify out");
+#[test]
+fn averages_end_with_the_arrivals_unless_the_jobs_are_one_batch() {
+    let study = format!("{ON_ONE_MACHINE}seeds: 1\nmetrics: [cpu_allocation, wait_s.max]\n");
+    // The mean job runs for 667 s, which is less than these arrivals take.
+    let stream = LONG_TAIL.replace("100,950", "1000,950");
+    for (jobs, allocation) in [(LONG_TAIL, (100.0 + 4.0 * 1900.0) / 8000.0), (&*stream, 0.025)] {
+        let site = site(jobs, &study);
+        site.run("run study.yaml --out out");
+        assert_eq!(values(&site, "cpu_allocation"), [allocation]);
+        assert_eq!(values(&site, "wait_s.max"), [950.0], "the waits cover the whole drain");
+        site.run("verify out");
+    }
 }
 
 #[test]
 fn a_warning_of_some_runs_names_their_level() {
-    let study = "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=${cores}' }\nvary: { cores: [2, 4], policy: [best-fit, e-pvm] }";
-    assert_cautions(&site(LONG_TAIL, study), "with cores 2, the cell is too small");
+    let study = "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=${cores}', lenient: true }\nvary: { cores: [2, 4], policy: [best-fit, e-pvm] }";
+    assert_cautions(&site(LONG_TAIL, study), "with cores 2, the replay leaves out 2 jobs");
 }
 
 #[test]
-fn a_policys_own_queue_order_is_named_and_the_default_removes_it() {
+fn policies_share_one_queue_order_and_their_preemption_is_noted_where_it_happens() {
     let study = format!(
-        "{ON_ONE_MACHINE}vary: {{ policy: [borg-hybrid, kube-1.34] }}\nseeds: 1\nmetrics: [wait_s.mean]\n"
+        "{ON_ONE_MACHINE}vary: {{ policy: [borg-hybrid, kube-1.34] }}\nseeds: 1\nmetrics: [wait_s.max]\n"
     );
-    let site = site(TWO_USERS, &study.replace("pass-every", "queue: policy, pass-every"));
-    let orders = "round-robin for borg-hybrid";
-    assert_cautions(&site, orders);
-    assert_cautions(&site, "borg for borg-hybrid; kubernetes for kube-1.34");
-    assert_eq!(distinct(values(&site, "wait_s.mean")).len(), 2);
-    assert!(site.run("why out").contains(orders));
+    let site = site(TWO_USERS, &study);
+    assert!(!site.run("run study.yaml --out out").contains("also differ"));
+    assert_eq!(values(&site, "wait_s.max"), [1000.0; 2]);
 
-    site.write("study.yaml", &study);
-    assert!(!site.run("run study.yaml --out out").contains("queue order"));
-    assert_eq!(distinct(values(&site, "wait_s.mean")).len(), 1);
+    site.write("jobs.csv", "submit,duration,cpu,priority\n0,1000,4,0\n100,10,4,200\n");
+    assert_cautions(&site, "borg for borg-hybrid; kubernetes for kube-1.34");
+    let said = site.run("run study.yaml --out out");
+    assert!(said.contains("note: the runs also differ in the preemption rule"), "{said}");
 
     site.write("study.yaml", &format!("{ON_ONE_MACHINE}vary: {{ queue: [null, round-robin] }}"));
     assert!(!site.run("run study.yaml --out out").contains("also differ"));
@@ -94,10 +90,12 @@ fn a_policys_own_queue_order_is_named_and_the_default_removes_it() {
 
 #[test]
 fn any_default_that_follows_from_a_varied_option_is_named() {
-    let study = "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4' }\nvary: { rules: [replay, master] }\nseeds: 1";
-    let site = site(TWO_USERS, study);
-    assert_cautions(&site, "`after-eviction`: continue for replay; restart for master");
+    let study = format!("{ON_ONE_MACHINE}vary: {{ rules: [replay, master] }}\nseeds: 1");
+    let site = site(TWO_USERS, &study);
+    let orders = "fifo for replay; round-robin for master";
+    assert_cautions(&site, orders);
     assert_cautions(&site, "`grace-period`: off for replay; 10s for master");
+    assert!(site.run("why out").contains(orders));
 
     site.write("study.yaml", "run: replay\noptions: { trace: jobs.csv, cluster: '1:cpu=4' }\nvary: { usage-ratio: [null, 'cpu=0.5,ram=0.5'] }\nseeds: 1");
     assert_cautions(
@@ -107,11 +105,90 @@ fn any_default_that_follows_from_a_varied_option_is_named() {
 }
 
 #[test]
-fn an_offered_load_that_changes_the_machines_or_the_arrivals_is_named() {
-    let of_cell = "run: replay\noptions: { trace: 'part:20:google-2011-4h', until: 2h, start: empty, offered-load: 0.9 }\nvary: { accounting: [limits, reclaimed] }\nseeds: 1";
-    assert_cautions(&Site::new(of_cell), "machines for limits and ");
-    let of_log = "run: replay\noptions: { trace: jobs.csv, offered-load: 0.7 }\nvary: { cluster: ['4:cpu=1', '8:cpu=1'] }\nseeds: 1";
-    assert_cautions(&site(LONG_TAIL, of_log), "so the runs also differ, with arrivals until ");
+fn the_runs_of_a_seed_get_the_same_machines_at_one_offered_load() {
+    let site = Site::new(
+        "run: replay
+options: { trace: 'part:20:google-2011-4h', until: 2h, offered-load: 0.9 }
+vary: { accounting: [limits, reclaimed] }
+seeds: 2
+metrics: [cpu_allocation]",
+    );
+    site.run("run study.yaml --out out");
+
+    // Nothing waits, so the same limits fill the same share only of the same machines. By itself, reclamation would get a
+    // third fewer.
+    let shares = values(&site, "cpu_allocation");
+    assert_eq!(shares[..2], shares[2..]);
+    assert!(shares.iter().all(|share| (share - 0.9).abs() < 0.05), "{shares:?}");
+    site.run("verify out");
+}
+
+#[test]
+fn the_runs_of_a_seed_get_the_same_arrivals_at_one_offered_load() {
+    let site = site(
+        "submit,duration,cpu\n0,100,1\n100,100,1\n200,100,1\n300,100,1\n",
+        "run: replay
+options: { trace: jobs.csv, offered-load: 0.5 }
+vary: { cluster: ['4:cpu=1', '8:cpu=1'] }
+seeds: 1
+metrics: [makespan_s]",
+    );
+    site.run("run study.yaml --out out");
+
+    // 400 core-seconds are half of what four cores do in 200 s. The last job arrives then, and does not wait.
+    assert_eq!(values(&site, "makespan_s"), [300.0; 2]);
+    site.run("verify out");
+}
+
+/// Returns the arguments and the settings that the plan has for each configuration.
+fn planned(site: &Site) -> Vec<Vec<String>> {
+    let plan: serde_json::Value = serde_json::from_str(&site.read("out/plan.json")).unwrap();
+    let words = |request: &serde_json::Value| -> Vec<String> {
+        assert_eq!(request["edition"], "0.7");
+        let all = ["arguments", "settings"].map(|key| request[key].as_array().unwrap());
+        all.into_iter().flatten().map(|word| word.as_str().unwrap().to_owned()).collect()
+    };
+    plan["studies"][0]["requests"].as_array().unwrap().iter().map(words).collect()
+}
+
+#[test]
+fn a_plan_records_every_resolved_setting() {
+    for (run, trace, expected) in [
+        (
+            "replay",
+            "swf:log.swf",
+            "--policy=least-loss --queue=easy --accounting=limits --start=recorded --offered-load=none --drain \
+             --warm-up=0s --average-until=arrivals --pass-every=0s --after-eviction=restart --usage-clock=trace \
+             --spread-services=false --power-model=busier",
+        ),
+        (
+            "compact",
+            "cell:cell.yaml",
+            "--policy=least-loss --accounting=limits --pending-share=0.2% --keep-constraints=true",
+        ),
+    ] {
+        let site = Site::new(&format!("run: {run}\noptions: {{ trace: '{trace}' }}\nseeds: 1"));
+        site.run("run study.yaml --out out");
+        let words = planned(&site).remove(0);
+        for setting in expected.split(' ') {
+            assert!(words.iter().any(|word| word == setting), "no {setting} in {words:?}");
+        }
+    }
+}
+
+#[test]
+fn googles_default_load_is_dropped_for_all_configurations_if_one_chooses_its_accounting() {
+    for (factor, load) in
+        [("policy: [best-fit, e-pvm]", "0.95"), ("accounting: [null, reclaimed]", "none")]
+    {
+        let site = Site::new(&format!(
+            "run: replay\noptions: {{ trace: 'part:20:google-2011-4h', until: 2h }}\nvary: {{ {factor} }}\nseeds: 1"
+        ));
+        site.run("run study.yaml --out out");
+        let mut loads = planned(&site).concat();
+        loads.retain(|word| word.starts_with("--offered-load"));
+        assert_eq!(loads, vec![format!("--offered-load={load}"); 2], "{factor}");
+    }
 }
 
 #[test]

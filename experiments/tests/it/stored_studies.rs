@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::site::Site;
 
-/// Jobs arrive for 100 s. The last two run for another 1,900 s, so averages depend on where they end.
-const JOBS: &str = "submit,duration,cpu\n0,100,1\n100,950,4\n100,950,4\n";
+/// Jobs arrive for 1,000 s. The last two run for another 1,900 s, so averages depend on where they end.
+const JOBS: &str = "submit,duration,cpu\n0,100,1\n1000,950,4\n1000,950,4\n";
 
 /// Gives the folder `out` a plan of schema version 1.
 fn make_old(site: &Site, change: impl FnOnce(&mut Value)) {
@@ -26,37 +26,49 @@ fn make_old(site: &Site, change: impl FnOnce(&mut Value)) {
 }
 
 #[test]
-fn a_folder_of_version_1_keeps_the_settings_that_its_study_does_not_state() {
+fn a_folder_of_0_6_keeps_the_settings_that_its_study_does_not_state() {
     let study = |options: &str| {
         format!(
             "run: replay\noptions: {{ trace: jobs.csv, cluster: '1:cpu=4', start-delay: '${{racks}}s', {options} }}
 vary: {{ racks: [1] }}\nseeds: 1\nmetrics: [cpu_allocation]\n"
         )
     };
-    for version in ["", "version: 1\n"] {
-        let site = Site::new(&study("queue: policy, average-until: end, racks: '${racks}'"));
+    let mut all_results = Vec::new();
+    for (version, end) in [("", "end"), ("version: 1\n", "end"), ("version: 2\n", "arrivals")] {
+        let site = Site::new(&study(&format!(
+            "policy: borg-hybrid, pass-every: 1s, average-until: {end}, racks: '${{racks}}'"
+        )));
         site.write("jobs.csv", JOBS);
         site.run("run study.yaml --out out");
         let results = site.read("out/results.csv");
-        make_old(&site, |plan| plan["studies"][0]["text"] = (study("") + version).into());
+        make_old(&site, |plan| {
+            let planned = &mut plan["studies"][0];
+            planned["text"] = (study("") + version).into();
+            let mut arguments =
+                vec!["--cluster=1:cpu=4", "--racks=1", "--start-delay=1s", "--trace=jobs.csv"];
+            if end == "arrivals" {
+                planned["study"]["version"] = 2.into();
+                arguments.extend(["--queue=fifo", "--average-until=arrivals"]);
+            }
+            let request = planned["requests"][0].as_object_mut().unwrap();
+            request.retain(|key, _| key != "edition" && key != "settings");
+            request.insert("arguments".to_owned(), arguments.into());
+        });
 
         site.run("gather out");
         site.run("verify out");
         // The second time, the folder has a plan of today.
-        for _ in 0..2 {
+        for is_first in [true, false] {
             let (said, notes) = site.ends(0, "run out/study.yaml --out out");
-            let kept = "keeps `queue: policy` and `average-until: end` and `racks: \"${racks}\"`";
-            assert!(
-                notes.contains(kept) && said.contains("1 of them done before"),
-                "{notes}{said}"
-            );
+            for kept in ["keeps the defaults of release 0.6", "keeps `racks: \"${racks}\"`"] {
+                assert!(notes.contains(kept), "{notes}");
+            }
+            assert!(is_first || said.contains("1 of them done before"), "{said}");
             assert_eq!(site.read("out/results.csv"), results);
         }
-
-        site.write("out/study.yaml", &(study("") + "version: 2\n"));
-        site.run("run out/study.yaml --out out");
-        assert_ne!(site.read("out/results.csv"), results);
+        all_results.push(results);
     }
+    assert_ne!(all_results[0], all_results[2]);
 }
 
 #[test]

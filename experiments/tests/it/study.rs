@@ -139,7 +139,7 @@ figures:
 fn a_percentage_of_nothing_is_not_shown() {
     let site = Site::new(
         "run: pack
-options: { trace: 'cell:cell.yaml' }
+options: { trace: 'cell:cell.yaml', policy: borg-hybrid }
 vary: { machines: [24, 4] }
 seeds: 2
 tables: [{ name: change, metric: pending_count, compare: percent }]",
@@ -236,7 +236,7 @@ figures:
     site.write("study.yaml", &study.replace("segregate", "buckets=lower"));
     let (said, complained) = site.ends(1, "run study.yaml --out out");
     assert!(
-        complained.contains("FAILED transform=buckets=lower seed=2: the workload does not fit"),
+        complained.contains("FAILED transform=buckets=lower seed=2: more than 0.2% of a resource"),
         "{complained}"
     );
     assert!(

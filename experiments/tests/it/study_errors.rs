@@ -26,7 +26,7 @@ fn a_mistake_is_named_by_line_and_field() {
     check(
         REPLAY,
         "version: 1",
-        "4: field `version`: version 1 is gone: delete this field, and to keep the results, add `queue: policy` and `average-until: end`",
+        "4: field `version`: version 1 is gone: delete this field; the changelog has the options that keep the results",
     );
     check(PACK, "seed: 3", "6: field `seed`: unknown field");
     check(PACK, "seeds: 0", "6: field `seeds`: expected 1 to");
@@ -71,8 +71,16 @@ fn a_mistake_is_named_by_line_and_field() {
         "metrics: [stranding]",
         "6: field `metrics[0]`: \"stranding\": write stranding.cpu|ram",
     );
-    check(REPLAY, "", "3: field `options.trace`: --warm-up 1h leaves out all");
-    check(REPLAY, "  until: 5m\nvary: { policy: [e-pvm] }", "4: field `options.until`: --warm-up");
+    check(
+        REPLAY,
+        "  warm-up: 1h\n  drain: false",
+        "4: field `options.warm-up`: --warm-up 1h leaves out all",
+    );
+    check(
+        REPLAY,
+        "  warm-up: 10m\n  until: 5m\nvary: { policy: [e-pvm] }",
+        "4: field `options.warm-up`: --warm-up",
+    );
     check(
         REPLAY,
         "  drain: true\n  commit: incremental\n  schedulers: 2",

@@ -143,9 +143,20 @@ fn a_stored_slurm_conf_finds_the_file_that_it_includes() {
 }
 
 #[test]
-fn a_study_says_once_which_columns_of_each_table_it_reads() {
-    let (_, notes) = site().ends(0, "run study.yaml --out out");
-    for prefix in ["catalogue", "carbon", "speeds", "usage"] {
-        assert_eq!(notes.matches(&format!(": columns {prefix}.")).count(), 1, "{prefix}: {notes}");
+fn a_study_says_once_which_columns_of_each_table_it_leaves_unread() {
+    let site = site();
+    let tables = ["types", "carbon", "speeds", "usage"];
+    for table in tables {
+        let name = format!("data/{table}.csv");
+        let text = site.read(&name);
+        let (header, rows) = text.split_once('\n').unwrap();
+        site.write(&name, &format!("{header},remark\n{}", rows.replace('\n', ",new\n")));
     }
+    let (said, notes) = site.ends(0, "run study.yaml --out out");
+    let notes = notes + &said;
+    for table in tables {
+        let note = format!("{table}.csv: unread columns: remark");
+        assert_eq!(notes.matches(&note).count(), 1, "{table}: {notes}");
+    }
+    assert!(!notes.contains(": columns "), "{notes}");
 }
