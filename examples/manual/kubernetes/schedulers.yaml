@@ -7,7 +7,7 @@ vary:
     recorded: { recorded: true }
     kube-1.34: { policy: kube-1.34 }
     MostAllocated: { policy: kube-1.34-most-allocated }
-    shape-fit-2: { policy: shape-fit-2 }
+    least-loss: { policy: least-loss }
 seeds: 5
 tables:
   - { name: nodes, metric: [nodes_in_use, cpu_waiting] }

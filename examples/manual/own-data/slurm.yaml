@@ -4,8 +4,8 @@ options:
 vary:
   scheduler:
     recorded: { recorded: true }
-    slurm: { queue: slurm, policy: shape-fit-2 }
-    fcfs: { queue: fcfs, policy: shape-fit-2 }
+    slurm: { queue: slurm }
+    fcfs: { queue: fcfs }
 seeds: 1
 tables:
   - { name: waits, metric: [wait_s.mean, wait_s.max] }
