@@ -94,18 +94,16 @@ pub struct LogDemand {
     span_us: Range<u64>,
     /// The part of the curve's work that grows with the time between these: that of the tasks which are there until the last.
     standing: Amounts,
-    /// Whether services and production's limits count. They do not in the runs that release 0.6 has stored.
+    /// Whether services, initial tasks and production's limits count. They do not in the runs that release 0.6 has stored.
     counts_all: bool,
-    /// Whether the tasks at the beginning have arrived before it.
-    is_window: bool,
 }
 
 impl LogDemand {
     /// Begins without jobs, on the machines of a history.
     #[must_use]
-    pub fn new(history: &History, counts_all: bool, is_window: bool) -> Self {
+    pub fn new(history: &History, counts_all: bool) -> Self {
         let span_us = history.begin_us..history.totals().last_submit_us.unwrap_or(history.begin_us);
-        Self { curve: Curve::new(&history.cell), span_us, standing: [0; 5], counts_all, is_window }
+        Self { curve: Curve::new(&history.cell), span_us, standing: [0; 5], counts_all }
     }
 
     /// Adds the jobs of a history, or of the next piece of its stream. `count_of` says for how many tasks the one with a
@@ -138,7 +136,9 @@ impl LogDemand {
         for (number, (((id, job, task), life), arrives)) in tasks.enumerate() {
             let is_spare =
                 history.profile(id.job).task_counts.is_some_and(|counts| id.position >= counts[1]);
-            let counts = arrives && !is_spare && is_offered(life, history, never_ran);
+            let is_initial = self.counts_all && life.arrival == Arrival::AtBeginning;
+            let counts =
+                (arrives || is_initial) && !is_spare && is_offered(life, history, never_ran);
             let Some(from_us) = arrived_us[number].filter(|_| counts) else { continue };
             let mut amounts =
                 amounts_of(job, task, accounting).map(|it| it * i128::from(count_of(number)));
@@ -151,12 +151,10 @@ impl LogDemand {
             }
 
             let left_us = self.span_us.end.saturating_sub(from_us);
-            // What such a task does after the last arrival is no work that has arrived in the span.
-            let outlasts = |us| self.is_window && from_us == history.begin_us && us > left_us;
+            // What an initial task does after the last arrival is no work that has arrived in the span.
+            let outlasts = |us| is_initial && us > left_us;
             match length_us {
-                Some(us) if !(self.counts_all && outlasts(us)) => {
-                    self.curve.add(from_us, us, amounts)
-                }
+                Some(us) if !outlasts(us) => self.curve.add(from_us, us, amounts),
                 _ if self.counts_all => {
                     self.curve.add(from_us, left_us, amounts);
                     add_times(&mut self.standing, amounts, left_us.into());

@@ -101,9 +101,7 @@ impl Work {
     }
 
     fn demand_of_job_log(&self, options: &Options) -> LogDemand {
-        let is_window = self.name.options().from.is_some();
-        let mut demand =
-            LogDemand::new(&self.recording, self.edition == Edition::Current, is_window);
+        let mut demand = LogDemand::new(&self.recording, self.edition == Edition::Current);
         let Options { accounting, never_ran, .. } = *options;
         // Only some tasks of an elastic gang count.
         if self.recording.gangs {
