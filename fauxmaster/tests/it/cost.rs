@@ -182,7 +182,7 @@ fn every_autoscaler_ends_all_jobs_beside_other_options_and_over_pauses() {
     let mut site = busy();
     site.write("types.csv", "type,cpu,price,boot,max,spot,idle,peak s,2,1,40s,3,true,5,9 m,4,3,1m,9,,7,20 l,8,5,0s,2,,9,30".split(' '));
     site.trace = format!(
-        "jobs:{0}/jobs.csv --cluster 1:cpu=4 --catalogue {0}/types.csv",
+        "jobs:{0}/jobs.csv --cluster 1:cpu=4,idle=0,peak=0 --catalogue {0}/types.csv",
         site.folder.path().display()
     );
     // These machines have no racks, and Omega's schedulers give up on jobs that wait for long.
@@ -199,7 +199,9 @@ fn every_autoscaler_ends_all_jobs_beside_other_options_and_over_pauses() {
             "cluster-autoscaler-style",
             "karpenter-style",
         ] {
-            let options = format!("--drain --spot-rate 2 --autoscaler {autoscaler} {option}");
+            let options = format!(
+                "--drain --after-eviction continue --spot-rate 2 --autoscaler {autoscaler} {option}"
+            );
             let [whole, paused] = ["", "--checkpoint"].map(|pause| {
                 let (report, tasks) = with_hooks(
                     &site,
@@ -355,10 +357,10 @@ fn site_with_catalogues() -> Site {
     site.write(
         "partitioned.csv",
         [
-            "type,cpu,price,spot,partition",
-            "cheap,8,2,true,a",
-            "large,8,4,false,a",
-            "other,8,5,false,b",
+            "type,cpu,price,spot,partition,max",
+            "cheap,8,2,true,a,100",
+            "large,8,4,false,a,100",
+            "other,8,5,false,b,100",
         ],
     );
     site.write("supply.csv", ["time,cheap", "0,6", "1500,2", "3000,9"]);

@@ -227,7 +227,7 @@ fn one_pool_reports_what_a_task_for_each_processor_does() {
                 "--queue {queue} --policy borg-hybrid {model} --jobs out.csv --sample-every 20m"
             ));
             // A task is large or not beside a machine, and a pool has none.
-            report["metrics"]["large_task_wait_s"].take();
+            report["metrics"]["large_task_wait_s"] = Value::Null;
             // Jobs close in another order, which changes the last digits of a mean.
             fn round(value: &mut Value) {
                 match value {

@@ -164,7 +164,7 @@ fn a_job_after_all_others_changes_no_earlier_start() {
     );
     let starts = |lines: &str, options: &str| {
         let site = jobs(lines);
-        metrics(&site, &format!("--cluster 1:cpu=4,price=1,max=2,boot=30s {options}"));
+        metrics(&site, &format!("--cluster 1:cpu=4,price=1,max=2,boot=30s --lenient {options}"));
         let mut tasks = site.rows("tasks.csv");
         tasks.retain(|task| task["user"] != "late");
         tasks

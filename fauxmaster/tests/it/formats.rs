@@ -197,7 +197,10 @@ fn the_events_of_every_format_replay_to_the_same_result() {
     let mut waited = 0.0;
     for (seed, policy) in (1..).zip(["borg-hybrid", "kube-default", "random-fit"]) {
         let folder = TempDir::new().unwrap();
-        let options = format!("--policy {policy} --seed {seed} --warm-up 0s");
+        // The defaults of these settings depend on the format.
+        let options = format!(
+            "--policy {policy} --seed {seed} --warm-up 0s --queue fifo --drain --average-until end"
+        );
         let mut traces = write_all_formats(folder.path(), seed);
         json(folder.path(), &format!("replay --trace {} --export exported", traces[0]));
         // These are options of a replay, and events keep only its workload.

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use fauxmaster::{CompactOptions, CompactRules, PackOptions, Start, compact, pack};
+use fauxmaster::{CompactOptions, CompactRules, PackOptions, QueueChoice, Start, compact, pack};
 use scheduler::{Accounting, Policy, Speed, UsageRatio, policies};
 use traces::{ReadOptions, Trace, load};
 
@@ -146,6 +146,7 @@ fn the_recorded_state_is_of_all_machines() {
 fn the_hybrid_needs_at_most_13_500_machines() {
     let options = CompactOptions {
         trials: 2,
+        queue: QueueChoice::OfCell,
         ..CompactOptions::new(Policy::by_name("borg-hybrid").unwrap(), 1)
     };
     let (report, _) = compact(&TRACE, &options, CompactRules::PAPER, &|_| ()).unwrap();

@@ -73,12 +73,12 @@ jobs:
 }
 
 #[test]
-fn a_compaction_keeps_hard_rules_or_the_largest_machines_if_asked() {
+fn a_compaction_softens_hard_rules_or_keeps_the_largest_machines_if_asked() {
     let quorum = cell(
         "machines: [{ name: m, count: 5, cpu: 8, ram: 8GiB }]
 jobs: [{ name: quorum, user: ann, priority: 200, count: 3, different_machines: true, limit: { cpu: 1, ram: 1GiB } }]",
     );
-    assert_eq!([needs(&quorum, ""), needs(&quorum, "--keep-constraints")], [[1, 1], [3, 3]]);
+    assert_eq!([needs(&quorum, "--keep-constraints=false"), needs(&quorum, "")], [[1, 1], [3, 3]]);
     let mixed = cell(
         "machines: [{ name: s, count: 30, cpu: 2, ram: 2GiB }, { name: l, count: 2, cpu: 16, ram: 16GiB }]
 jobs: [{ name: j, user: ann, priority: 100, count: 32, limit: { cpu: 1, ram: 1GiB } }]",

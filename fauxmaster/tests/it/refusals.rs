@@ -106,15 +106,21 @@ fn an_ambiguous_column_or_unit_of_jobs_is_refused() {
 }
 
 #[test]
-fn an_ordinary_table_is_read_without_a_word() {
-    for table in [
-        "id,submit,duration,cpus,cores a,0,60,4,4",
-        "id,submit,duration,cpu a,10h,60,4 b,10h,60,4",
-        DATED_JOB.1,
+fn an_ordinary_table_is_read_with_no_note_but_its_unread_columns() {
+    for (table, notes) in [
+        (
+            "id,submit,duration,cpus,cores a,0,60,4,4",
+            "fauxmaster: jobs.csv: unread columns: cores\n",
+        ),
+        ("id,submit,duration,cpu a,0,10h,4 b,0,10h,4", ""),
+        (DATED_JOB.1, ""),
     ] {
         let output =
             run(&site(&[("jobs.csv", table)]), "replay --trace jobs.csv --cluster 2:cpu=4");
-        assert!(output.status.success() && output.stderr.is_empty(), "{table}: {output:?}");
+        assert!(
+            output.status.success() && output.stderr == notes.as_bytes(),
+            "{table}: {output:?}"
+        );
     }
     let killed = site(&[("jobs.csv", "id,submit,duration,requested,cpu a,0,3600,1800,4")]);
     replay(&killed, "--trace jobs.csv --cluster 1:cpu=4");

@@ -204,7 +204,7 @@ fn a_long_queue_is_decided_alike_with_and_without_the_backlog() {
             work.scenario.start = start;
             let [with, without] = [true, false].map(|cache| {
                 let mut options = Options::new(policy.clone(), Accounting::Limits);
-                options.speed.cache = cache;
+                (options.speed.cache, options.warm_up_us) = (cache, 0);
                 let mut seen = Placements::default();
                 assert!(work.replay(&options, &mut seen, false, None).unwrap().tasks.waiting > 10);
                 seen.placed

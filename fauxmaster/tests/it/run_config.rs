@@ -84,7 +84,7 @@ fn writing_any_default_gives_the_same_run() {
             let matches = command.parser().get_matches_from(line);
             Setup::new(command, &matches, false, Default::default()).unwrap().fingerprint().unwrap()
         };
-        assert!(defaults(command).len() >= 7);
+        assert!(defaults(command).len() >= 6);
         assert_eq!(key(&defaults(command)), key(&[]));
     }
 }

@@ -137,7 +137,7 @@ fn columns_reach_the_tables_beside_a_trace_of_any_format() {
 
 #[test]
 fn a_recorded_duration_on_two_nodes_includes_the_cost_of_spreading() {
-    for nodes in [1, 2] {
+    for nodes in ["", "2"] {
         let site = site(&format!("id,submit,duration,gpu,nodes,kind a,0,1000,16,{nodes},k"));
         site.write(
             "rates.csv",

@@ -88,7 +88,7 @@ fn the_size_of_the_machines_does_not_change_what_a_divided_job_uses() {
         let mut site =
             site("id,submit,duration,cpu,ram a,0,600,16,16Gi", "id,time,cpu,ram a,0,20,12Gi");
         site.trace = site.trace.replace("2:cpu=4,ram=8Gi", cluster);
-        let report = site.replay(USAGE);
+        let report = site.replay(&format!("{USAGE} --lenient"));
 
         assert_near(metric(&report, "cpu_unserved"), 4.0 / 20.0, 1e-12);
         assert_eq!(metric(&report, "memory_shortages"), 0.0, "{cluster}");

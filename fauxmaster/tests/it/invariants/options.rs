@@ -13,7 +13,7 @@ const NOT_DRAWN: [&str; 6] =
     ["trace", "cluster", "columns", "slurm-conf", "rent-after", "check-invariants"];
 
 /// The options that are drawn first, because other options or the workload need them.
-const FIRST: [&str; 5] = ["lenient", "warm-up", "autoscaler", "recorded", "catalogue"];
+const FIRST: [&str; 4] = ["warm-up", "autoscaler", "recorded", "catalogue"];
 
 /// An option with the values that it may get.
 pub(super) struct Choice {
@@ -143,7 +143,7 @@ fn chance(name: &str, workload: &Workload) -> f64 {
         "autoscaler" | "spot-series" | "spot-rate" if !workload.is_for_rent => 0.0,
         "catalogue" if !workload.is_for_rent => 0.3,
         "speeds" if workload.is_elastic => 0.9,
-        "autoscaler" | "policy" | "lenient" => 0.85,
+        "autoscaler" | "policy" => 0.85,
         "queue" | "spot-series" | "start" | "drain" | "conflicts" | "commit" => 0.6,
         "rules" | "migrate" | "speeds" | "gang-rack" | "after-eviction" | "spot-rate" => 0.3,
         "thresholds" | "half-life" | "weights" | "budget" | "reclaim" => 0.25,

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use anyhow::ensure;
 use fauxmaster::run::Run;
+use fauxmaster::run::choices::UsageClock;
 use replay::records::{AttemptRecord, FinalState, JobRecord, RentalRecord, TaskRecord};
 use replay::{Point, Report, Watch};
 use traces::history::History;
@@ -130,8 +131,10 @@ impl Tables {
             && run.autoscaling().is_none()
             && report.metrics.value("cpu_unserved").is_some()
             && let Some(delays_us) = match run.usage_clock {
-                Some(_) => super::harm::delays_us(&self.attempts, history, report.end_s),
-                None => Some(vec![0; self.attempts.len()]),
+                Some(UsageClock::Trace) => Some(vec![0; self.attempts.len()]),
+                Some(UsageClock::Progress) | None => {
+                    super::harm::delays_us(&self.attempts, history, report.end_s)
+                }
             }
         {
             let harm = super::harm::of_attempts(&self.attempts, &delays_us, history, report.end_s);

@@ -159,10 +159,12 @@ fn the_index_keeps_the_refits_of_a_class_that_waits_at_two_priorities() {
         j95,u1,52,50,2,21Gi,0.5,0Gi,3,true,110,500
         j100,u2,53,1586,12,2Gi,4,0Gi,3,true,100,3172";
     fs::write(lab.0.path().join("jobs.csv"), table.replace(' ', "")).unwrap();
+    // Under reclamation, the gangs that fit nowhere stay in the replay.
     let attempts = |index: &str| {
         let options = format!(
             "replay --trace jobs.csv --cluster 2:cpu=16,ram=128Gi,gpu=4 --cluster 2:cpu=16,ram=128Gi,gpu=8 \
              --cluster 1:cpu=16,ram=64Gi,gpu=8 --queue fifo --policy shape-fit --grace-period 10s \
+             --usage-ratio cpu=1,ram=1 --after-eviction continue --pass-every 1s --columns requested=- \
              --attempts attempts{index}.csv {index}"
         );
         let mut command = Command::new(env!("CARGO_BIN_EXE_fauxmaster"));
