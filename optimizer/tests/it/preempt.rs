@@ -153,9 +153,8 @@ fn repository(path: &str) -> String {
 fn the_program_compares_and_refuses_bad_arrivals_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let arrivals = repository("examples/arrivals.yaml");
-    let full =
-        ["preempt", "--fill", "0.995", "--budget", "200steps", "--json", "--arrive", &arrivals];
-    let output = optimizer(&full, folder.path());
+    let full = "preempt --policy borg-hybrid --fill 0.995 --budget 200steps --json --arrive";
+    let output = optimizer(&Vec::from_iter(full.split(' ').chain([&*arrivals])), folder.path());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     for plan in ["greedy", "improved"] {

@@ -146,7 +146,7 @@ fn other_policies_are_compared_on_the_same_trials() {
     let folder = tempfile::tempdir().unwrap();
     let args =
         ["compact", PART, "--pending-allowance", "0", "--trials", "2", "--budget", "3000steps"];
-    let against = ["--against", "best-fit,borg-hybrid"];
+    let against = ["--against", "best-fit,least-loss"];
     let answer = json(&optimizer(folder.path(), &[&args[..], &against, &["--json"]].concat()));
     let others = answer["against"].as_array().unwrap();
     assert_eq!(others[0]["policy"], "best-fit");
