@@ -219,7 +219,7 @@ mod tests {
 
         check(Warning::EndedInWarmUp, "shorten --warm-up", "shorten warm_up");
         let recorded = Warning::JobsRecordedWithoutSpeed { first: "a".to_owned() };
-        check(recorded, "--start empty moves", r#"start="empty" moves"#);
+        check(recorded, "--start empty moves them", r#"start="empty" moves them"#);
         let columns =
             Warning::ColumnsWithoutTable { prefix: "spot.".into(), option: "spot-series".into() };
         check(columns, "without --spot-series FILE", "without spot_series FILE");

@@ -342,7 +342,7 @@ fn an_answer_of_prometheus_may_have_other_keys_or_lack_its_envelope() {
 
 #[test]
 fn the_parts_of_a_divided_task_share_its_usage_as_they_share_its_request() {
-    let jobs = "id,submit,duration,tasks,nodes,cpu,ram\nwide,0,1h,1,1,16,8Gi\nuneven,0,1h,1,2,3,0\ntwins,0,1h,2,1,4,4Gi";
+    let jobs = "id,submit,duration,tasks,nodes,cpu,ram\nwide,0,1h,1,,16,8Gi\nuneven,0,1h,1,2,3,0\ntwins,0,1h,2,1,4,4Gi";
     let rows = "id,time,cpu,ram\nwide,0,12,6Gi\nuneven,0,1.5,3Gi\ntwins,0,3,1Gi";
     let history = read_with(jobs, &[("u.csv", rows)], "").unwrap();
 
