@@ -16,8 +16,6 @@ jobs["due_in"] = jobs.duration * random.uniform(1.5, 8, count)
 class EarliestDeadline(fm.Policy):
     """Starts the job with the earliest deadline first."""
 
-    base = "shape-fit-2"
-
     def order(self, waiting, cell):
         return waiting.submitted + waiting.due_in
 
@@ -31,7 +29,7 @@ def missed_deadlines_share(replay):
 study = fm.study(
     run="replay",
     options={"trace": jobs, "cluster": "2:cpu=4"},
-    vary={"policy": ["shape-fit-2", EarliestDeadline]},
+    vary={"policy": ["least-loss", EarliestDeadline]},
     metrics=[missed_deadlines_share, "wait_s.mean"],
     resample=True,
     seeds=40,

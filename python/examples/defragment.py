@@ -34,12 +34,7 @@ class Defragment(fm.Policy):
 
 
 STUDY = {
-    "options": {
-        "trace": "part:200:google-2011-4h",
-        "start": "empty",
-        "offered-load": 0.7,
-        "accounting": "limits",
-    },
+    "options": {"trace": "part:200:google-2011-4h", "offered-load": 0.7},
     "vary": {"policy": ["best-fit", Defragment]},
     "metrics": ["empty_machines", "lost_work_core_hours"],
 }

@@ -31,8 +31,8 @@ def amounts(of):
 
 
 STUDY = {
-    "options": {"trace": "swf:examples/table/jobs.swf", "drain": True, "warm-up": "0s"},
-    "vary": {"system": {"fcfs": {"policy": "borg-hybrid", "queue": "fcfs"}, "Drf": {"policy": Drf}}},
+    "options": {"trace": "swf:examples/table/jobs.swf"},
+    "vary": {"system": {"fcfs": {"queue": "fcfs"}, "Drf": {"policy": Drf}}},
     "metrics": ["wait_s.mean", "fairness"],
     "resample": True,
 }

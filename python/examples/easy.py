@@ -15,8 +15,8 @@ class Easy(fm.Policy):
 
 
 STUDY = {
-    "options": {"trace": "swf:examples/table/jobs.swf", "drain": True, "warm-up": "0s"},
-    "vary": {"system": {"fcfs": {"policy": "borg-hybrid", "queue": "fcfs"}, "Easy": {"policy": Easy}}},
+    "options": {"trace": "swf:examples/table/jobs.swf"},
+    "vary": {"system": {"fcfs": {"queue": "fcfs"}, "Easy": {"policy": Easy}}},
     "metrics": ["wait_s.mean", "bounded_slowdown.mean"],
     "resample": True,
 }

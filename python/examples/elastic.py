@@ -45,7 +45,7 @@ STUDY = {
         "cluster": "1:gpu=16,type=v100",
         "columns": "tasks=gpu,gpu=1,min-tasks=1,max-tasks=8",  # a task for each GPU
     },
-    "vary": {"policy": ["borg-hybrid", Elastic, OldestFirst]},
+    "vary": {"policy": ["least-loss", Elastic, OldestFirst]},
     "metrics": ["completion_time_s.mean", "work_per_gpu_hour", "resizes"],
     "resample": True,
 }

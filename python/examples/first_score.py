@@ -9,7 +9,6 @@ def balanced(task, machines):
 
 
 if __name__ == "__main__":
-    options = {"start": "empty", "accounting": "limits", "offered_load": 0.95}
-    for policy in ["shape-fit-2", "random-fit", balanced]:
-        report = fm.replay("part:100:google-2011-4h", policy, **options).report
+    for policy in ["least-loss", "random-fit", balanced]:
+        report = fm.replay("part:100:google-2011-4h", policy).report
         print(f"{report['policy']}: {report['metrics']['cpu_waiting']['value']:.2%} of the CPU demand waits")

@@ -39,6 +39,7 @@ STUDY = {
         # A machine holds at most 16 GPUs.
         "cluster": ["1:gpu=8,type=v100", "1:gpu=16,type=p100", "2:gpu=12,type=k80"],
         "columns": "priority=100",  # production is never evicted
+        "after-eviction": "suspend",  # a job keeps its progress between rounds
     },
     "vary": {"policy": [Blind, Aware]},
     "metrics": ["completion_time_s.mean", "placement_slowdown"],

@@ -23,7 +23,7 @@ class Lifetime(fm.Policy):
 
 
 STUDY = {
-    "options": {"trace": "part:100:google-2011-4h", "start": "empty", "offered-load": 0.7},
+    "options": {"trace": "part:100:google-2011-4h", "offered-load": 0.7},
     "vary": {"policy": ["best-fit", Lifetime]},
     "metrics": ["empty_machines"],
 }

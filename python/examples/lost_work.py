@@ -8,17 +8,14 @@ import fauxmaster as fm
 class LeastLostWork(fm.Policy):
     """Evicts the tasks that have the fewest core-seconds to repeat."""
 
+    base = "borg-hybrid"
+
     def victims(self, task, running, cell):
         return running.progress * running.cpu_limit
 
 
 STUDY = {
-    "options": {
-        "trace": "part:200:google-2011-4h",
-        "start": "empty",
-        "offered-load": 1,
-        "after-eviction": "restart",
-    },
+    "options": {"trace": "part:200:google-2011-4h", "offered-load": 1},
     "vary": {"policy": ["borg-hybrid", LeastLostWork]},
     "metrics": ["lost_work_core_hours", "preemptions"],
 }

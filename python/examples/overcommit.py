@@ -34,7 +34,7 @@ STUDY = {
         "for": "168h",
         "reclaim": "baseline",
     },
-    "vary": {"policy": ["borg-hybrid", NSigma]},
+    "vary": {"policy": ["least-loss", NSigma]},
     "metrics": ["cpu_allocation", "cpu_shortages"],
     "resample": True,
 }

@@ -1,5 +1,5 @@
 run: replay
-options: { trace: "swf:examples/table/jobs.swf", drain: true }
+options: { trace: "swf:examples/table/jobs.swf" }
 vary:
   queue: [fcfs, easy]
 seeds: 40

@@ -12,7 +12,7 @@ class DeferBatch(fm.Policy):
         return waiting.submitted + np.where(waiting.band == "batch", 3600, 0)
 
 
-for policy in ["borg-hybrid", DeferBatch]:
+for policy in ["least-loss", DeferBatch]:
     replay = fm.replay("examples/manual/hooks/bands.csv", policy, cluster="1:cpu=4")
     times = {job["job_id"]: job["starting_time"] for job in replay.jobs.sort_by("job_id").to_pylist()}
     print(replay.report["policy"], "starts", times)

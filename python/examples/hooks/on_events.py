@@ -17,7 +17,7 @@ class FewestStarts(fm.Policy):
         return [self.starts.get(user, 0) for user in waiting.user]
 
 
-for policy in ["borg-hybrid", FewestStarts]:
-    replay = fm.replay("examples/manual/hooks/users.csv", policy, cluster="1:cpu=4", queue="fifo")
+for policy in ["least-loss", FewestStarts]:
+    replay = fm.replay("examples/manual/hooks/users.csv", policy, cluster="1:cpu=4")
     times = {job["job_id"]: job["starting_time"] for job in replay.jobs.sort_by("job_id").to_pylist()}
     print(replay.report["policy"], "starts", times)

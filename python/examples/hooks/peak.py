@@ -19,7 +19,7 @@ options = {
     "usage": "examples/manual/hooks/idle-usage.csv",
     "reclaim": "baseline",
 }
-for policy in ["borg-hybrid", QuarterOfLimits]:
+for policy in ["least-loss", QuarterOfLimits]:
     replay = fm.replay("examples/manual/hooks/idle.csv", policy, **options)
     times = {job["job_id"]: job["starting_time"] for job in replay.jobs.sort_by("job_id").to_pylist()}
     print(replay.report["policy"], "starts", times)

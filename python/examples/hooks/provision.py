@@ -14,6 +14,6 @@ class RentOnDemand(fm.Policy):
 
 fixed = "1:cpu=4,price=6"
 for_rent = "0:cpu=4,price=6,max=1,boot=60s"
-for policy, cluster in [("borg-hybrid", fixed), (RentOnDemand, for_rent)]:
+for policy, cluster in [("least-loss", fixed), (RentOnDemand, for_rent)]:
     replay = fm.replay("examples/manual/hooks/gaps.csv", policy, cluster=cluster)
     print(replay.report["policy"], "costs", round(replay.report["metrics"]["cost"]["value"], 2))

@@ -15,7 +15,7 @@ options = {
     "usage": "examples/manual/hooks/idle-usage.csv",
     "reclaim": "baseline",
 }
-for policy in ["borg-hybrid", RecentUsage]:
+for policy in ["least-loss", RecentUsage]:
     replay = fm.replay("examples/manual/hooks/idle.csv", policy, **options)
     times = {job["job_id"]: job["starting_time"] for job in replay.jobs.sort_by("job_id").to_pylist()}
     print(replay.report["policy"], "starts", times)

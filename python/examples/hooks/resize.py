@@ -19,7 +19,7 @@ options = {
     "columns": "min-tasks=1,max-tasks=4",
     "speeds": "examples/manual/hooks/elastic-speeds.csv",
 }
-for policy in ["borg-hybrid", Grow]:
+for policy in ["least-loss", Grow]:
     replay = fm.replay("examples/manual/hooks/elastic.csv", policy, **options)
     times = {job["job_id"]: job["finish_time"] for job in replay.jobs.sort_by("job_id").to_pylist()}
     print(replay.report["policy"], "finishes", times)

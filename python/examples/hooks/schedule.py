@@ -12,7 +12,7 @@ class Backfill(fm.Policy):
                 queue.protect(job)  # only the first call makes a reservation
 
 
-for policy in ["borg-hybrid", Backfill]:
+for policy in ["least-loss", Backfill]:
     replay = fm.replay("examples/manual/hooks/queue.csv", policy, cluster="1:cpu=4")
     times = {job["job_id"]: job["starting_time"] for job in replay.jobs.sort_by("job_id").to_pylist()}
     print(replay.report["policy"], "starts", times)
