@@ -32,6 +32,7 @@ STUDY = {
         "cluster": "2:cpu=32,ram=1Ti",
         "columns": "ram=mem_capacity:KiB",
         "for": "168h",
+        "drain": False,  # stop after that week, although the VMs run for longer
         "reclaim": "baseline",
     },
     "vary": {"policy": ["least-loss", NSigma]},
