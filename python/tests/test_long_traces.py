@@ -54,7 +54,8 @@ def test_a_custom_policy_sees_the_same_ids_and_columns_in_every_stretch(tmp_path
                 assert seen.setdefault(key, (job, index)) == (job, index)
             return dict.fromkeys(running.id[(running.index == 0) & (running.age > 190)], -1)
 
-    replay = fm.replay(path, Keeper, cluster=CLUSTER, columns="priority=100", for_="20h", warm_up="0s")
+    options = {"columns": "priority=100", "for_": "20h", "after_eviction": "continue", "drain": False}
+    replay = fm.replay(path, Keeper, cluster=CLUSTER, **options)
     assert len(seen) == len(set(seen.values())) == 7000
     assert len(replay.attempts) == 7000 + 700
 

@@ -99,6 +99,7 @@ def test_the_shapes_add_up_to_the_metric_on_a_real_trace(options):
     options = options | {
         "trace": "part:20:google-2011-4h",
         "accounting": "limits",
+        "start": "recorded",
         "until": "1h",
         "warm-up": "10m",
     }
@@ -211,7 +212,7 @@ def test_changed_code_or_data_does_not_explain_the_stored_runs(benchmark):
     assert pages() == []
 
 
-def test_a_metric_of_jobs_counts_each_job_once(project):
+def test_the_mean_wait_counts_each_independent_task(project):
     project.write(
         {"jobs.csv": "id,submit,duration,cpu,tasks\nrun,0,3600,1,3\nwide,5,3600,4,1\nsmall,10,60,0.5,2\n"}
     )
@@ -221,6 +222,6 @@ def test_a_metric_of_jobs_counts_each_job_once(project):
     totals = [sum(explanation.shapes[side].to_pylist()) for side in ("winner", "loser")]
     assert explanation.results["unit"] == "job-hours"
     assert totals == pytest.approx(
-        [3 * mean / 3600 for mean in sorted(done.results["value"].to_pylist())], abs=1e-4
+        [6 * mean / 3600 for mean in sorted(done.results["value"].to_pylist())], abs=1e-4
     )
     assert "holds the job back. The job “wide” has waited the longest." in explanation.summary()
