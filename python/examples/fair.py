@@ -19,13 +19,14 @@ def fair(queue, machines):
     waiting = [list(np.flatnonzero(user_of == user)[::-1]) for user in range(len(users))]
     held = np.zeros((len(users), 2))
     apart = {job: np.ones(len(machines), bool) for job in set(queue.job[queue.different_machines])}
+    possible = machines.fits  # also knows disk, constraints and the tasks that already run
     rows = np.full(len(queue), -1)
     turns = [(0.0, user) for user in range(len(users))]
     while turns:
         _, user = heapq.heappop(turns)
         task = waiting[user].pop()
         allowed = apart.get(queue.job[task], True)  # where none of the job's tasks is, if they have to differ
-        fits = np.flatnonzero((free >= wanted[task]).all(axis=1) & allowed)
+        fits = np.flatnonzero((free >= wanted[task]).all(axis=1) & possible[task] & allowed)
         if len(fits):
             rows[task] = fits[free[fits].sum(axis=1).argmin()]
             free[rows[task]] -= wanted[task]
