@@ -81,6 +81,14 @@ def project(tmp_path, monkeypatch):
     project.forget_modules()
 
 
+@pytest.fixture(autouse=True, scope="session")
+def own_cache(tmp_path_factory):
+    """Keep the data frames of studies, which are never evicted, out of the developer's cache."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("FAUXMASTER_CACHE", str(tmp_path_factory.mktemp("cache")))
+        yield
+
+
 @pytest.fixture(autouse=True)
 def ctrl_c_interrupts():
     """Give each test Python's handler of Ctrl-C. A background job ignores it, and libraries replace it."""

@@ -119,10 +119,12 @@ class WithHelper(fm.Policy):
 
 
 @pytest.mark.parametrize("options", [{}, {"offered_load": 0.9}])
-def test_a_helper_named_provision_is_a_warning_in_a_replay_that_rents_nothing(options):
+def test_a_helper_named_provision_needs_lenient_in_a_replay_that_rents_nothing(options):
     trace, options = "part:20:google-2011-4h", {"until": "2h", "start": "empty", **options}
+    with pytest.raises(ValueError, match=r"WithHelper.provision .* is not called.*add lenient=True"):
+        fm.replay(trace, WithHelper, **options)
     with pytest.warns(UserWarning, match=r"WithHelper.provision .* is not called"):
-        replay = fm.replay(trace, WithHelper, **options)
+        replay = fm.replay(trace, WithHelper, lenient=True, **options)
     assert replay.report["metrics"] == fm.replay(trace, WithoutHelper, **options).report["metrics"]
 
 

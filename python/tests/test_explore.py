@@ -63,7 +63,7 @@ def test_keys_lead_to_machines_reasons_and_preemptions(explorer_of, page):
     expect(loser.get_by_role("status")).to_contain_text("Choose a machine")
     press("Tab Tab Home ArrowRight ArrowRight")
     slider = page.get_by_role("slider", name="Time")
-    expect(slider).to_have_attribute("aria-valuetext", "0:02:00")
+    expect(slider).to_have_attribute("aria-valuetext", "0:02:08")
     expect(winner.get_by_role("table", name="Waiting tasks: 0")).to_be_visible()
     expect(winner).to_contain_text("68.8 % of memory")
     press("Tab Tab Tab Tab ArrowRight")
@@ -73,7 +73,7 @@ def test_keys_lead_to_machines_reasons_and_preemptions(explorer_of, page):
     expect(loser.get_by_role("group")).to_contain_text(NAME)
     assert "1 cores less CPU" in loser.get_by_role("group").inner_text()
     # The job waits for three cores, and each machine has two free.
-    expect(loser.get_by_role("row", name=" 100 1 3 1 0:00:20")).to_have_count(1)
+    expect(loser.get_by_role("row", name=" 100 1 3 1 0:00:28")).to_have_count(1)
     cpu = loser.get_by_role("figure", name=f"free CPU (cores). A task of “{NAME}” needs 3.")
     expect(cpu).not_to_contain_text("Green")
     expect(cpu.get_by_role("listitem", name="from 2 cores: 2")).to_have_count(1)

@@ -59,7 +59,8 @@ def test_a_machine_reserves_five_deviations_above_its_real_usage(example, shared
                 seen.append((cell.running.cpu.sum(), total.mean() + 5 * total.std()))
 
     options = {"cluster": "1:cpu=256,ram=4Ti", "columns": "ram=mem_capacity:KiB", "for_": "24h"}
-    fm.replay(f"opendc:{shared}/traces/opendc/bitbrains-small", Watched, reclaim="baseline", **options)
+    trace = f"opendc:{shared}/traces/opendc/bitbrains-small"
+    fm.replay(trace, Watched, reclaim="baseline", drain=False, **options)
     reserved, predicted = np.array(seen).T
     assert len(seen) > 100 and 0 < predicted.min() < predicted.max() < 100
     assert reserved == pytest.approx(predicted, abs=0.05)

@@ -111,7 +111,7 @@ def test_the_policies_of_the_guide_come_first_in_the_help_and_in_the_list():
     taught = re.findall(r"(?m)^\| `(\S+)` \|", table)
     listed = subprocess.check_output([program("fauxmaster"), "policies"], text=True)
     others = listed_under("More policies", listed)
-    assert taught[0] == "shape-fit-2" and listed_under("Policies", listed) == taught
+    assert taught[0] == "least-loss" and listed_under("Policies", listed) == taught
     assert others and not set(others) & set(taught)
 
     text = short_help("fauxmaster")

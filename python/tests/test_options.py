@@ -93,7 +93,7 @@ def test_an_error_has_a_code_and_its_options():
     assert (error.code, error.options) == ("missing_option", ["migration_budget", "migrate"])
     error = raised_by(fm.replay, "jobs.csv", cluster=CLUSTER, for_="long")
     assert (error.code, error.options) == ("bad_value", ["for_"])
-    error = raised_by(fm.replay, "jobs.csv", cluster=CLUSTER, for_="0s")
+    error = raised_by(fm.replay, "jobs.csv", cluster=CLUSTER, for_="0s", drain=False)
     assert (error.code, error.options) == ("bad_value", ["for_"])
     assert raised_by(fm.replay, "jobs.csv", cluster=CLUSTER, policy="zz").code == "bad_value"
     assert raised_by(fm.replay, "steady:0").code == "bad_source"

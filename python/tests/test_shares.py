@@ -47,7 +47,13 @@ def test_an_error_names_the_resource_that_is_zero_everywhere():
 
 
 # `Defragment` checks only free CPU and RAM, and the scheduler refuses some of its moves.
-@pytest.mark.filterwarnings("error", "ignore:Defragment.timer .* were refused")
+@pytest.mark.filterwarnings(
+    "error",
+    "ignore:Defragment.timer .* were refused",
+    "ignore:Lifetime is an oracle",
+    "ignore:a queue of .* was left at the end",
+    "ignore:the cell is overloaded",
+)
 @pytest.mark.parametrize(
     "trace",
     [

@@ -38,6 +38,7 @@ def test_gavels_jobs_end_as_in_the_reference(shared, policy):
     # Cores stand for GPUs, so that a pool is one machine.
     pools = ["1:cpu=8,type=v100", "1:cpu=16,type=p100", "1:cpu=24,type=k80"]
     options = {"cluster": pools, "columns": "cpu=gpu,gpu=-,priority=100", "pass_every": "0s"}
+    options["after_eviction"] = "suspend"
     jobs = fm.replay(folder / "jobs.csv.gz", policy, speeds=folder / "speeds.csv.gz", **options).jobs
     found = {int(it["job_id"]): it["turnaround_time"] for it in jobs.to_pylist()}
     rows = pyarrow.csv.read_csv(folder / "completion_times.csv.gz").to_pylist()

@@ -40,9 +40,7 @@ def value(study, **wanted):
 
 def test_a_function_takes_part_like_a_built_in_policy(tmp_path):
     vary = {"policy": ["best-fit", tightest], "machines": np.array([20, 25])}
-    # As in `fm.pack`, each policy has its own queue order.
-    options = CELL | {"queue": "policy"}
-    study = fm.study(run="pack", options=options, vary=vary, seeds=range(1, 3), out=tmp_path)
+    study = fm.study(run="pack", options=CELL, vary=vary, seeds=range(1, 3), out=tmp_path)
     assert study.results.column_names == ["policy", "machines", "seed", "metric", "value"]
     alone = fm.pack(CELL["trace"], tightest, machines=20, seed=2).report["pending_count"]
     assert value(study, policy="tightest", machines=20, seed=2, metric="pending_count") == alone > 0

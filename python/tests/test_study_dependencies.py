@@ -256,7 +256,9 @@ def test_other_processes_need_only_the_folder_for_modules_and_data_frames(projec
     carbon = pa.table({"time": [0, 3600], "grams": [400, 300]})
     options = {"trace": jobs, "cluster": "1:cpu=4,idle=1W,peak=2W", "carbon": carbon}
     policy = DEPENDENCIES["module"].policy(project, -1)
-    [command] = project.study(policy, options=options, print_commands=True, bundle=2).commands
+    [command] = project.study(
+        policy, options=options, with_inputs=True, print_commands=True, bundle=2
+    ).commands
     assert fm._traces.frame_folder() not in Path("out/plan.json").read_text()
 
     Path("helpers.py").unlink()

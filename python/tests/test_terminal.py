@@ -118,9 +118,14 @@ def test_a_first_mistake_gets_one_line_that_says_what_to_do(line, expected):
     assert done.returncode == 2 and expected in done.stderr and done.stderr.count("\n") == 1, done
 
 
-def test_brief_output_reports_skipped_rows_before_routine_notes(clone):
-    rows = [f"j{job},2026-03-02 08:0{job},60,{cpu},1Gi,x" for job, cpu in enumerate(["1", "many", "9", "1"])]
-    (clone.folder / "jobs.csv").write_text("\n".join(["id,submit,duration,cpu,memory,colour", *rows]))
-    text = clone.output_of("fauxmaster replay --trace jobs.csv --cluster 3:cpu=4 --lenient")
+def test_brief_output_reports_skipped_rows_first_and_no_routine_notes(clone):
+    # The title and the odd rows give more notes than brief output has room for.
+    rows = ["j0,0,60,1,1Gi", "j1,1,60,many,1Gi", "j2,2,60,9,1Gi", "j3,3,60,,1Gi", "j3,4,60,1,1Gi"]
+    rows += ["j4,5,0,1,", "j5,5,,1,1Gi", "j6,,5,1,1Gi"]
+    lines = ["My jobs", "id,submit,duration,cpu,memory,colour", *(f"{row},x" for row in rows)]
+    (clone.folder / "jobs.csv").write_text("\n".join(lines))
+    line = "fauxmaster replay --trace jobs.csv --cluster 3:cpu=4 --lenient"
+    text = clone.output_of(line)
     assert "wrong rows" in text.splitlines()[0] and "more notes" in text, text
     assert "state no memory" in text and "read in the format" not in text
+    assert "read in the format" in clone.output_of(f"{line} --full")

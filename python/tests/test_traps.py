@@ -24,7 +24,7 @@ def no_warning():
 
 @fm.by_class
 def normalised(task, machines):
-    return -machines.free_cpu / machines.free_cpu.max()
+    return -machines.free_cpu / (1 + machines.free_cpu.max())
 
 
 @fm.by_class
@@ -38,17 +38,26 @@ EQUAL_JOBS = pa.table({"submit": [0] * 9, "duration": [60] * 9, "cpu": [1] * 9})
 USES = {
     "pack": lambda score: fm.pack(SMALL_CELL, score),
     "compact": lambda score: fm.compact(SMALL_CELL, score, trials=1),
-    "replay": lambda score: fm.replay(EQUAL_JOBS, score, cluster="4:cpu=8"),
-    "study": lambda score: fm.study(
-        run="pack", options={"trace": SMALL_CELL, "policy": score, "queue": "policy"}, seeds=2, out="out"
+    "replay": lambda score, **options: fm.replay(EQUAL_JOBS, score, cluster="4:cpu=8", **options),
+    "study": lambda score, **options: fm.study(
+        run="pack", options={"trace": SMALL_CELL, "policy": score, **options}, seeds=2, out="out"
     ),
 }
+CHANGED_DECISIONS = "by_class changes the decisions of normalised"
+
+
+def test_by_class_fails_a_replay_and_the_runs_of_a_study_if_it_changes_the_answers(project):
+    with pytest.raises(ValueError, match=f"{CHANGED_DECISIONS}.*lenient=True"):
+        USES["replay"](normalised)
+    failures = USES["study"](normalised).failures
+    assert len(failures) == 2 and all(CHANGED_DECISIONS in it for it in failures.values())
 
 
 @pytest.mark.parametrize("use", USES)
 def test_by_class_warns_once_and_only_if_it_changes_the_answers(use, project):
-    with pytest.warns(UserWarning, match="by_class changes the decisions of normalised") as caught:
-        USES[use](normalised)
+    options = {"lenient": True} if use in ("replay", "study") else {}
+    with pytest.warns(UserWarning, match=CHANGED_DECISIONS) as caught:
+        USES[use](normalised, **options)
     assert len(caught) == 1
     with no_warning():
         USES[use](in_single_precision)
