@@ -406,6 +406,8 @@ impl Judge for Function {
         base: &[f64],
         scene: Scene<'_>,
     ) -> Result<Vec<f64>, Stopped> {
+        // Another trial of a compaction may have failed.
+        self.or_fail(Ok(()));
         let ask = |rows: &[u32]| {
             let answer = attach_briefly(|py| {
                 let checked = self.meter.asked(py, 1).and_then(|()| {
@@ -433,6 +435,7 @@ impl Judge for Function {
     }
 
     fn plan(&self, tasks: &[Wanted<'_>], scene: Scene<'_>) -> Result<Vec<Option<u32>>, Stopped> {
+        self.or_fail(Ok(()));
         let answer = Python::attach(|py| {
             self.plan_rows(py, tasks, scene).map_err(|error| {
                 let first =
