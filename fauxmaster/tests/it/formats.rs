@@ -55,7 +55,7 @@ fn the_traces_that_failed_pass_their_checks() {
 fn logs_keep_their_contracts() {
     let Some(inputs) = shared("inputs/contracts") else { return };
     for (trace, said) in [
-        ("swf:09-swf-past-the-task-limit/many.swf --policy best-fit", "more than 50000000 tasks"),
+        ("swf:09-swf-past-the-task-limit/many.swf --per-processor", "more than 50000000 tasks"),
         (
             "swf:22-swf-header-past-the-limit/large.swf",
             "large.swf:2: `MaxProcs` is more than 1000000",

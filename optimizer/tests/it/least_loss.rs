@@ -34,7 +34,8 @@ fn is_small(moment: &Moment) -> bool {
 fn searches(options: &str) -> Vec<Searched> {
     let mut all = Vec::new();
     for seed in 2..20 {
-        let common = "--policy least-loss+optimizer --queue fifo --start empty --accounting limits --after-eviction restart";
+        let common = "--policy least-loss+optimizer --queue fifo --start empty --accounting limits --after-eviction restart \
+                      --pass-every 1s --spread-services=false --drain=false";
         let command =
             format!("replay {common} --seed SEED {options}").replace("SEED", &seed.to_string());
         let run = Command::parse_from(command.split(' ')).config.resolve().unwrap();

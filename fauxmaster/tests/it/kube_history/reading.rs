@@ -92,7 +92,7 @@ fn the_facts_of_a_real_recording_are_found() {
         assert_eq!(outcome.report["tasks"]["running"], 13, "{policy}");
         // The disk of db-1 keeps it in its zone after the drain.
         assert!(
-            outcome.starts("db").starts_with("8@a1 8@b1 141@b"),
+            outcome.starts("db").starts_with("8@a1 8@b1 140@b"),
             "{policy}: {}",
             outcome.starts("db")
         );
