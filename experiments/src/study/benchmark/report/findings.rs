@@ -145,6 +145,8 @@ pub(super) fn details(
             && outcome.record.is_some_and(|record| record.number("cpu_unserved").is_none())
     });
 
+    let has_only_controls = benchmark.cases.iter().all(|case| case.is_control);
+
     let sentences = [
         priorities::report::behind_random(benchmark, answers),
         listing(
@@ -158,6 +160,14 @@ pub(super) fn details(
         listing(
             "All policies tie, as expected, in the control cases",
             passed.map(|contest| contest.case.name.clone()),
+        ),
+        // Controls have no table, which would name them.
+        listing(
+            "The policies are",
+            outcomes
+                .iter()
+                .filter(|_| has_only_controls)
+                .map(|outcome| outcome.entrant.name.clone()),
         ),
     ];
     let skipped = benchmark.skipped.iter().map(|(name, why)| format!("SKIPPED {name}: {why}."));
