@@ -178,19 +178,28 @@ impl Run {
         }
 
         let (mut cell, mut all_count) = (self.empty_cell(work), 0);
-        work.each_history(&mut |history| {
+        let mut visit = |history: &History, count_of: &dyn Fn(usize) -> u32| {
             all_count += history.cell.jobs.len() as u64;
+            let mut numbers = 0..0;
             for (index, job) in history.cell.jobs.iter().enumerate() {
+                numbers = numbers.end..numbers.end + job.tasks.len();
                 let Some(shortage) = cell.shortage(history, JobId::from_index(index)) else {
                     continue;
                 };
                 found.job_count += 1;
-                found.task_count += job.tasks.len() as u64;
+                found.task_count +=
+                    numbers.clone().map(|number| u64::from(count_of(number))).sum::<u64>();
                 if found.named.len() < NAMED_MAX {
                     found.named.push((job.name.clone(), shortage));
                 }
             }
-        });
+        };
+        // Only for a gang does the number of its tasks matter.
+        if work.recording.gangs {
+            work.each_history(&mut |history| visit(history, &|_| 1));
+        } else {
+            work.each_folded(&mut visit);
+        }
 
         let (count, are_all) = (found.job_count, found.job_count == all_count);
         let are_many = count * LEFT_OUT_ONE_IN > all_count && !self.lenient;
