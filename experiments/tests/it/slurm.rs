@@ -108,11 +108,7 @@ fn a_run_that_always_fails_is_tried_a_bounded_number_of_times() {
     site.run("run study.yaml --out out --print-commands");
     assert!(!site.ends(1, "gather out").1.contains("sbatch"), "the runs are another engine's now");
     let (said, noted) = site.ends(1, "run study.yaml --out out --on slurm --retries 1");
-    assert_eq!(
-        noted.matches("FAILED clone=1 seed=1: the workload does not fit").count(),
-        1,
-        "{noted}"
-    );
+    assert_eq!(noted.matches("FAILED clone=1 seed=1: more than 0.2% of").count(), 1, "{noted}");
     assert!(said.contains("1 MISSING") && noted.matches("submitted").count() == 1, "{said}{noted}");
     let mut attempts: Vec<_> = site
         .files("out/work/attempts")
