@@ -83,7 +83,7 @@ impl Round<'_, '_, '_> {
             self.level().heads.len() * self.snapshot().machine_count() >= INDEXED_SIZE_MIN;
         let needs_failures = queue.notes_all_failures
             || queue.migrates
-            || queue.objective.is_some()
+            || queue.objective.is_some() && self.view.has_victims
             || queue.victims.is_some();
         // In a pool, the openings only leave out attempts that end before the policy is asked.
         let spares_policy = self.is_one_pool() && !self.view.has_victims;

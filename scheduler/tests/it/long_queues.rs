@@ -240,4 +240,11 @@ fn attempts_grow_with_the_jobs_and_not_with_their_square() {
             assert!(attempt_count < 10 * 400, "{setup:?}: {attempt_count}");
         }
     }
+
+    // With nobody to preempt, the default policy has no losses to weigh.
+    let jobs = (0..400).map(|number| Job { priority: 100, ..job(number) }).collect();
+    let setup =
+        Setup { policy: "least-loss", discipline: Some("easy"), has_index: true, pauses: false };
+    let attempt_count = run(&Workload { machine_count: 4, jobs }, setup).attempt_count;
+    assert!(attempt_count < 10 * 400, "{attempt_count}");
 }
