@@ -8,6 +8,7 @@ options:
   warm-up: 0s
   usage-ratio: cpu=0.27,ram=0.79
   policy: borg-hybrid
+  queue: round-robin
   start: recorded
   after-eviction: continue
   pass-every: 1s

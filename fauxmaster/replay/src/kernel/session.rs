@@ -110,13 +110,16 @@ fn additions(Setup { history, options, scenario, .. }: &Setup<'_>) -> Additions 
         takes_turns: scenario.queueing.takes_turns,
         seed: options.seed,
     });
+    // Several schedulers let users take turns by themselves.
+    let remembers_turns = !scenario.is_of_0_6
+        && schedulers.is_none()
+        && (!scenario.has_master_rules || scenario.has_rules_6);
     Additions {
         decision_time: convert(scenario.decision_time),
         schedulers,
         autoscaling: options.autoscaling.map(Autoscaling::rules),
         migrates: scenario.migration.is_some(),
-        remembers_turns: !scenario.is_of_0_6
-            && (!scenario.has_master_rules || scenario.has_rules_6),
+        remembers_turns,
         takes_turns: scenario.queueing.takes_turns,
     }
 }
