@@ -93,16 +93,16 @@ def test_a_stranded_resource_is_named(project):
 
 
 @pytest.mark.parametrize(
-    "options", [{}, {"rules": "master"}, {"back-off": True, "decision-time": "job=0.1s,task=5ms"}]
+    "options",
+    [{}, {"start": "empty"}, {"rules": "master"}, {"back-off": True, "decision-time": "job=0.1s,task=5ms"}],
 )
 def test_the_shapes_add_up_to_the_metric_on_a_real_trace(options):
-    options = options | {
+    options = {
         "trace": "part:20:google-2011-4h",
-        "accounting": "limits",
         "start": "recorded",
         "until": "1h",
         "warm-up": "10m",
-    }
+    } | options
     done = study("e-pvm", options=options, metrics=["task_hours_waited"], resample=True)
     explanation = done.why()
     totals = [sum(explanation.shapes[side].to_pylist()) for side in ("winner", "loser")]

@@ -145,6 +145,8 @@ pub struct Wait {
     pub gang_size: u64,
     /// Whether this is also a job wait: that of an arriving gang or independent task until its first start.
     pub is_of_job: bool,
+    /// Whether it is the first wait of a task that is there at an empty start.
+    pub is_initial: bool,
     /// The beginning, on the trace's clock.
     pub from_us: u64,
     /// The end, which is after the beginning.

@@ -217,6 +217,7 @@ impl Observer for Observed {
                 demand: limits(task),
                 gang_size: 1,
                 is_of_job: false,
+                is_initial: false,
                 from_us: 0,
                 until_us: HOUR_US,
             })

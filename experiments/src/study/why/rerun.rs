@@ -201,6 +201,7 @@ impl Round {
                 .max_by(|a, b| excess(a).total_cmp(&excess(b))),
             key if evictions::affect(key) => Some(evictions::resource_of(self, key)),
             "wait_s" | "bounded_slowdown" => return Weight::Jobs,
+            "task_hours_waited" => return Weight::LaterTasks,
             key => Resource::ALL.into_iter().find(|resource| resource.waiting_key() == key),
         };
         resource.map_or(Weight::Tasks, Weight::Of)

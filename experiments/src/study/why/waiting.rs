@@ -12,6 +12,8 @@ pub(super) const HOUR_US: u64 = 3_600_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Weight {
     Tasks,
+    /// The first waits of the tasks that are there at an empty start do not count.
+    LaterTasks,
     /// Only the wait until the first start of each job counts.
     Jobs,
     Of(Resource),
@@ -62,9 +64,10 @@ impl Resource {
 }
 
 impl Weight {
-    fn raw(self, &Wait { demand, is_of_job, .. }: &Wait) -> u64 {
+    fn raw(self, &Wait { demand, is_of_job, is_initial, .. }: &Wait) -> u64 {
         match self {
-            Self::Tasks => demand.task_count,
+            Self::LaterTasks if is_initial => 0,
+            Self::Tasks | Self::LaterTasks => demand.task_count,
             Self::Jobs => is_of_job.into(),
             Self::Of(resource) => resource.in_demand(demand),
         }
@@ -73,7 +76,7 @@ impl Weight {
     /// Converts thousandths or bytes to the unit that people read.
     fn in_units(self, raw: u64) -> f64 {
         match self {
-            Self::Tasks | Self::Jobs => raw as f64,
+            Self::Tasks | Self::LaterTasks | Self::Jobs => raw as f64,
             Self::Of(Resource::Gpu | Resource::Cpu) => raw as f64 / 1000.0,
             Self::Of(Resource::Memory) => raw as f64 / f64::from(1 << 30),
         }
@@ -81,7 +84,7 @@ impl Weight {
 
     pub(super) const fn unit(self) -> &'static str {
         match self {
-            Self::Tasks => "task",
+            Self::Tasks | Self::LaterTasks => "task",
             Self::Jobs => "job",
             Self::Of(Resource::Gpu) => "GPU",
             Self::Of(Resource::Cpu) => "core",
@@ -255,6 +258,7 @@ mod tests {
             demand,
             gang_size: 1,
             is_of_job: true,
+            is_initial: false,
             from_us: hours.start * HOUR_US,
             until_us: hours.end * HOUR_US,
         }

@@ -114,6 +114,7 @@ impl Kernel<'_, '_> {
                 demand,
                 gang_size,
                 is_of_job,
+                is_initial,
                 from_us,
                 until_us: self.now_us,
             });
