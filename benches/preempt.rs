@@ -58,6 +58,7 @@ fn job(index: usize, priority: u16, milli_cpu: u64, ram_gib: u64, task_count: u3
         alloc_set: None,
         tied_to_machines: false,
         max_disrupted: None,
+        service: None,
         tasks: (0..task_count).map(task).collect(),
     }
 }

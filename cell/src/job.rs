@@ -56,8 +56,19 @@ pub struct Job {
     /// Maximum number of tasks that may be disrupted at once (Borg §4: "the number of tasks from a
     /// job that can be simultaneously down"); `None`: no limit.
     pub max_disrupted: Option<u32>,
+    /// Whether the tasks are replicas of a service, if the cell is a moment of a trace that says so. No stored layout has it.
+    #[serde(skip)]
+    pub service: Option<bool>,
     /// Tasks, by ascending index.
     pub tasks: CowVec<Task>,
+}
+
+impl Job {
+    /// Whether the job is a service. Where nothing says so, the production jobs are.
+    #[must_use]
+    pub fn is_service(&self) -> bool {
+        self.service.unwrap_or(self.priority.band().is_prod())
+    }
 }
 
 /// Rule for spreading a job's tasks over the failure domains of one kind.

@@ -426,6 +426,7 @@ pub fn read_job(
         alloc_set,
         tied_to_machines: spec.tied_to_machines || spec.run.every_machine,
         max_disrupted: spec.max_disrupted,
+        service: None,
         tasks: tasks.into(),
     })
 }

@@ -143,6 +143,7 @@ fn drawn(
             alloc_set: None,
             tied_to_machines: false,
             max_disrupted: None,
+            service: None,
             tasks: vec![Task::new(0, limit)].into(),
         });
     }

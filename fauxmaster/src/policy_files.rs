@@ -9,6 +9,7 @@ use replay::Report;
 use replay::both::Both;
 use replay::{Options, Watch};
 use scheduler::Policy;
+use warnings::Warning;
 
 use crate::measure::{Measured, WithPolicy};
 use crate::run::Run;
@@ -37,11 +38,12 @@ pub trait Loader: Sync {
     /// As [`Loader::policy`], and if the policy needs a replay.
     fn for_extender(&self, name: &str) -> anyhow::Result<Recoverable>;
 
-    /// Calls `run` with a new instance of a policy, and with the observer that this instance needs in a replay.
+    /// Calls `run` with a new instance of a policy, and with the observer that this instance needs in a replay. Returns
+    /// the warnings about the policy.
     ///
     /// # Errors
     /// If the policy or `run` fails.
-    fn replay(&self, name: &str, run: WithPolicy<'_>) -> anyhow::Result<Measured>;
+    fn replay(&self, name: &str, run: WithPolicy<'_>) -> anyhow::Result<Vec<Warning>>;
 }
 
 static LOADER: OnceLock<&'static dyn Loader> = OnceLock::new();
@@ -87,10 +89,13 @@ pub(crate) fn replay(
 ) -> anyhow::Result<Report> {
     let name = options.policy.name();
     let mut report = None;
-    loader(name)?.replay(name, &mut |custom, of_policy| {
+    let warnings = loader(name)?.replay(name, &mut |custom, of_policy| {
         let options = Options { policy: run.options(custom)?.policy, ..options.clone() };
         report = Some(work.replay(&options, &mut Both::new(watch, of_policy), false, None)?);
         Ok(Measured::default())
     })?;
-    report.context("the policy was not run")
+    run.strictness().check_warnings(&warnings)?;
+    let mut report: Report = report.context("the policy was not run")?;
+    report.warnings.extend(warnings);
+    Ok(report)
 }

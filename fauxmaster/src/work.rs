@@ -114,7 +114,7 @@ fn load_moment(trace: &str, options: ReadOptions, of: HistoryOptions) -> anyhow:
     let until_us = Reading::time_us(at, work.recording.begin_us).unwrap_or(u64::MAX);
     let mut history = Work { until_us, ..work }.into_history();
     trace.clone_into(&mut history.source);
-    Ok(traces::moment(history, at)?)
+    Ok(traces::moment(history, at, of)?)
 }
 
 impl Work {

@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex};
 use experiments::fidelity::play::Served;
 use experiments::program::interpreter::set_interpreter;
 use experiments::study::WithPolicy;
-use fauxmaster::measure::Measured;
 use fauxmaster::policy_files::{Loader, Recoverable, set_loader};
 use pyo3::prelude::*;
 use scheduler::Policy;
+use warnings::Warning;
 
 use crate::extender::recoverable;
-use crate::judge::{Function, lock, warn};
+use crate::judge::{Function, lock};
 use crate::meter::Meter;
 use crate::now::Clock;
 use crate::policy::Wish;
@@ -87,7 +87,7 @@ impl Loader for Files {
         })
     }
 
-    fn replay(&self, name: &str, run: WithPolicy<'_>) -> anyhow::Result<Measured> {
+    fn replay(&self, name: &str, run: WithPolicy<'_>) -> anyhow::Result<Vec<Warning>> {
         let clock = Arc::new(Clock::default());
         let wish: Wish =
             in_python(|py| py.import(MODULE)?.call_method1("unused_policy", (name,))?.extract())?;
@@ -96,12 +96,8 @@ impl Loader for Files {
 
         let meter = Meter::new(None);
         let mut onlooker = Onlooker::new(&meter, Some(&judge), wish.takes_now().then_some(&clock));
-        let measured =
-            judge.run(|| run(Some(policy), &mut onlooker)).map_err(|error| described(&error))?;
-        in_python(|py| {
-            onlooker.warnings(|_| false).iter().try_for_each(|warning| warn(py, warning))
-        })?;
-        measured
+        judge.run(|| run(Some(policy), &mut onlooker)).map_err(|error| described(&error))??;
+        Ok(onlooker.warnings(|_| false))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use fauxmaster::kube::serve::ServeArgs;
 use fauxmaster::kube::serve::running::Audience;
@@ -11,7 +10,6 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use scheduler::policy::Uncarried;
 
-use crate::meter::Meter;
 use crate::options::{read, wrong};
 use crate::policy::Wish;
 use crate::study::described;
@@ -22,7 +20,7 @@ pub(crate) fn recoverable(py: Python<'_>, wish: &Wish) -> PyResult<Option<Recove
     if let Some(place) = wish.place_of("provision") {
         return Err(PyValueError::new_err(Uncarried(place.to_owned()).to_string()));
     }
-    let Some(function) = wish.judge(py, None, &Arc::new(Meter::new(None)))? else {
+    let Some(function) = wish.live_judge(py)? else {
         return Ok(None);
     };
     Ok(Some(Recoverable {

@@ -50,14 +50,24 @@ pub(crate) struct Function {
     pub class_check: Option<ClassCheck>,
     /// What these checks have found.
     class_warning: OnceLock<Warning>,
-    /// Whether a failed check raises a Python warning at once. Otherwise the caller reports [`Function::warnings`].
-    pub warns_at_once: bool,
+    pub on_failed_check: OnFailedCheck,
     /// The extra columns of the replay's job table.
     pub extra: OnceLock<Arc<Extra>>,
     pub ids: Arc<Ids>,
     meter: Arc<Meter>,
     failure: Mutex<Option<PyErr>>,
     refused: Mutex<Refused>,
+}
+
+/// What follows if a spot check finds that cached scores are wrong.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnFailedCheck {
+    /// The caller finds it in [`Function::warnings`], and knows whether the run is lenient.
+    Report,
+    /// A live cell goes on, with a Python warning.
+    Warn,
+    /// A packing ends with an error.
+    Raise,
 }
 
 /// Tasks that did not fit where a plan put them.
@@ -101,7 +111,7 @@ impl Function {
             is_in_replay: false,
             class_check: None,
             class_warning: OnceLock::new(),
-            warns_at_once: true,
+            on_failed_check: OnFailedCheck::Raise,
             extra: OnceLock::new(),
             ids: Arc::default(),
             refused: Mutex::default(),
@@ -122,7 +132,7 @@ impl Function {
         });
         self.class_warning
             .get()
-            .filter(|_| !self.warns_at_once)
+            .filter(|_| self.on_failed_check == OnFailedCheck::Report)
             .cloned()
             .into_iter()
             .chain(refused)
@@ -146,7 +156,11 @@ impl Function {
             hook: self.place.to_string(),
             difference: difference.to_string(),
         });
-        if self.warns_at_once { warn(py, warning) } else { Ok(()) }
+        match self.on_failed_check {
+            OnFailedCheck::Report => Ok(()),
+            OnFailedCheck::Warn => warn(py, warning),
+            OnFailedCheck::Raise => Err(PyValueError::new_err(warning.text(Spelling::Python))),
+        }
     }
 
     /// Runs work that asks the function. The error is the function's own, if it failed.

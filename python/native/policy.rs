@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use scheduler::Policy;
 use scheduler::own::Asked;
 
-use crate::judge::Function;
+use crate::judge::{Function, OnFailedCheck};
 use crate::meter::Meter;
 use crate::now::Clock;
 
@@ -45,6 +45,24 @@ impl Wish {
         clock: Option<&Arc<Clock>>,
         meter: &Arc<Meter>,
     ) -> PyResult<Option<Arc<Function>>> {
+        Ok(self.function(py, clock, meter)?.map(Arc::new))
+    }
+
+    /// Does the same for a live cell or cluster.
+    pub(crate) fn live_judge(&self, py: Python<'_>) -> PyResult<Option<Arc<Function>>> {
+        let function = self.function(py, None, &Arc::new(Meter::new(None)))?;
+        Ok(function.map(|mut function| {
+            function.on_failed_check = OnFailedCheck::Warn;
+            Arc::new(function)
+        }))
+    }
+
+    fn function(
+        &self,
+        py: Python<'_>,
+        clock: Option<&Arc<Clock>>,
+        meter: &Arc<Meter>,
+    ) -> PyResult<Option<Function>> {
         let Some(function) = &self.function else { return Ok(None) };
         if self.takes_now && clock.is_none() {
             let text = format!("{} takes `now`, which only replays have", self.place);
@@ -76,8 +94,10 @@ impl Wish {
         // Another call would take events away from a function that reads the clock.
         function.class_check =
             (self.by_class && self.checks_class && !self.takes_now).then(Default::default);
-        function.warns_at_once = !is_in_replay && !self.is_in_study;
-        Ok(Some(Arc::new(function)))
+        if is_in_replay || self.is_in_study {
+            function.on_failed_check = OnFailedCheck::Report;
+        }
+        Ok(Some(function))
     }
 
     /// Returns name, file and line of a method, if the policy has it.

@@ -343,9 +343,16 @@ fn replayed(
     let mut onlooker = Onlooker { began_us: Some(began_us), ..onlooker }.with_records(has_records);
     let report = work.replay(options, &mut onlooker, false, None).map_err(wrong)?;
     run.strictness().check_warnings(&onlooker.warnings(|_| false)).map_err(wrong)?;
-    let notes = fauxmaster::notes::spelled_lines(
-        &traces::remarks::own_findings(&work.recording),
-        Spelling::Python,
-    );
-    Ok(Replayed { notes, ..onlooker.into_replayed(&report, &run.caveats(report.accounting))? })
+    // A note says how a file was read. The other findings count rows that were repaired or left out, so they are raised.
+    let lines = |are_notes: bool| {
+        let findings = traces::remarks::own_findings(&work.recording);
+        let findings = findings.only(|finding| finding.note().is_some() == are_notes);
+        fauxmaster::notes::spelled_lines(&findings, Spelling::Python)
+    };
+    let replayed = onlooker.into_replayed(&report, &run.caveats(report.accounting))?;
+    Ok(Replayed {
+        notes: lines(true),
+        warnings: [lines(false), replayed.warnings].concat(),
+        ..replayed
+    })
 }

@@ -9,7 +9,6 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use scheduler::PassOptions;
 
-use crate::meter::Meter;
 use crate::options::wrong;
 use crate::policy::Wish;
 
@@ -40,7 +39,7 @@ pub(crate) fn serve_until(
     if !(0.5..=most).contains(&patience) {
         return Err(PyValueError::new_err(format!("patience is from 0.5 to {most} seconds")));
     }
-    let Some(judge) = policy.judge(py, None, &Arc::new(Meter::new(None)))? else {
+    let Some(judge) = policy.live_judge(py)? else {
         return Err(PyValueError::new_err(
             "a built-in policy is a setting of the cell: serve a function or an fm.Policy",
         ));

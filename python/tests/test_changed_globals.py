@@ -9,7 +9,7 @@ import pytest
 from project import OPTIONS, POLICY
 from support import command
 
-pytestmark = pytest.mark.filterwarnings("error::UserWarning")
+pytestmark = pytest.mark.filterwarnings("error:.*own copy of:UserWarning")
 
 JOURNAL = """
 import collections, dataclasses, enum, functools, logging, pathlib, random, re, threading
@@ -62,7 +62,7 @@ def read():
 def named_in_warning(project, policy, **fields):
     with pytest.warns(UserWarning, match="not passed on.*metric function") as caught:
         assert not project.study(policy, **fields).failures
-    (warning,) = caught
+    (warning,) = [it for it in caught if "own copy of" in str(it.message)]
     assert warning.filename.endswith("project.py")
     return re.search(r"copy of (.*), and", str(warning.message))[1].split(", ")
 

@@ -233,3 +233,10 @@ def test_no_output_replaces_what_a_policy_reads(project, output):
     done = command(f"fauxmaster replay {JOBS} --policy mine.py:Mine --metrics ./{output}", status=2)
     assert f"would replace the input `{output}`" in done.stderr
     assert Path(output).read_bytes() == before
+
+
+@pytest.mark.parametrize("line", ["replay --trace jobs.csv --cluster 4:cpu=4", f"pack --trace {CELL}"])
+def test_a_score_that_must_not_be_cached_is_refused(project, line):
+    score = "lambda task, machines: machines.free_cpu / (1 + machines.free_cpu.sum())"
+    project.write({"mine.py": f"import fauxmaster as fm\nshare = fm.by_class({score})\n"})
+    assert "remove the decorator" in command(f"fauxmaster {line} --policy mine.py:share", status=2).stderr

@@ -218,7 +218,7 @@ def test_a_parameter_that_would_have_no_effect_is_refused(project):
 def test_a_parameter_that_changes_nothing_is_reported(project):
     with pytest.warns(UserWarning, match="ByArgument has the same results at all levels") as caught:
         project.study(None, vary={"policy": [ByAttribute, ByArgument()], "policy.sign": [1, -1]})
-    assert len(caught) == 1
+    assert sum("has the same results at all levels" in str(it.message) for it in caught) == 1
 
 
 def test_a_placeholder_gives_a_parameter_a_number(project):

@@ -53,6 +53,7 @@ def test_an_error_names_the_resource_that_is_zero_everywhere():
     "ignore:Lifetime is an oracle",
     "ignore:a queue of .* was left at the end",
     "ignore:the cell is overloaded",
+    "ignore:.*span nodes",
 )
 @pytest.mark.parametrize(
     "trace",

@@ -32,9 +32,9 @@ def waits(trace):
 
 @pytest.mark.parametrize("table", [pa.table, pd.DataFrame, pl.DataFrame])
 def test_a_table_is_replayed_and_packed(table, capsys):
-    assert waits(table(ROWS)) == [0, 7140]
-    notes = capsys.readouterr().err
-    assert "2 jobs without CPUs" in notes and "submit=submitted" not in notes
+    with pytest.warns(UserWarning, match="2 jobs without CPUs"):
+        assert waits(table(ROWS)) == [0, 7140]
+    assert "submit=submitted" not in capsys.readouterr().err
     with pytest.warns(UserWarning, match="if nobody waits"):
         assert fm.pack(fm.load(table(ROWS), at="peak", **HOW)).report["pending_count"] == 1
 

@@ -46,29 +46,43 @@ USES = {
 CHANGED_DECISIONS = "by_class changes the decisions of normalised"
 
 
-def test_by_class_fails_a_replay_and_the_runs_of_a_study_if_it_changes_the_answers(project):
+def test_by_class_is_an_error_if_it_changes_the_answers(project):
+    for use in ("pack", "compact"):
+        with pytest.raises(ValueError, match=f"{CHANGED_DECISIONS}.*remove the decorator"):
+            USES[use](normalised)
     with pytest.raises(ValueError, match=f"{CHANGED_DECISIONS}.*lenient=True"):
         USES["replay"](normalised)
     failures = USES["study"](normalised).failures
     assert len(failures) == 2 and all(CHANGED_DECISIONS in it for it in failures.values())
 
 
-@pytest.mark.parametrize("use", USES)
-def test_by_class_warns_once_and_only_if_it_changes_the_answers(use, project):
-    options = {"lenient": True} if use in ("replay", "study") else {}
+@pytest.mark.parametrize("use", ["replay", "study"])
+def test_by_class_warns_once_if_lenient(use, project):
     with pytest.warns(UserWarning, match=CHANGED_DECISIONS) as caught:
-        USES[use](normalised, **options)
+        USES[use](normalised, lenient=True)
     assert len(caught) == 1
+
+
+@pytest.mark.parametrize("use", USES)
+def test_by_class_tolerates_rounding(use, project):
     with no_warning():
         USES[use](in_single_precision)
 
 
-def test_by_class_warns_of_a_tiny_random_term():
+def test_by_class_refuses_a_tiny_random_term():
     random = np.random.default_rng(1)
-    with pytest.warns(UserWarning, match="in a repeated call"):
+    with pytest.raises(ValueError, match="in a repeated call"):
         fm.pack(
             SMALL_CELL, fm.by_class(lambda task, machines: machines.cpu + 1e-6 * random.random(len(machines)))
         )
+
+
+def test_a_study_raises_the_warnings_of_its_runs(project):
+    options = {"trace": EQUAL_JOBS, "cluster": "1:cpu=1", "until": "2m"}
+    with pytest.warns(UserWarning) as caught:
+        study = fm.study(run="replay", options=options, seeds=1, out="out")
+    [text] = [str(warning.message) for warning in caught if "censored waits" in str(warning.message)]
+    assert study.summary().count(text) == 1
 
 
 class Rounds(fm.Policy):
@@ -117,7 +131,8 @@ def test_energy_over_unequal_times_is_reported(project):
         project.study(None, options=options | {"policy": Later}, vary=vary, metrics=["energy_kwh"])
     with pytest.warns(UserWarning, match="unfinished, such as 0.0 % and 100.0 %"):
         project.study(Later, options=options | {"until": "30m"}, metrics=["energy_kwh"])
-    with no_warning():
+    with warnings.catch_warnings():
+        warnings.filterwarnings("error", ".*(different times|unfinished)")
         project.study(Later, options=options, metrics=["wait_s.mean"])
         equal = project.study(Later, options=options | {"until": "2h"}, metrics=["energy_kwh"])
     assert equal.differences["mean"].to_pylist() == [pytest.approx(0, abs=1e-4)]

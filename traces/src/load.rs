@@ -53,7 +53,7 @@ pub(crate) fn load_source(
 ///
 /// # Errors
 /// If `at` is no time, or nothing runs then.
-pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
+pub fn moment(mut history: History, at: &str, of: HistoryOptions) -> Result<Trace, TraceError> {
     let (source, sha256) = (history.source.clone(), history.sha256.clone());
     let wrong = |problem| TraceError::BadSource { given: source.clone(), problem };
     if history.cell.kube.is_some() {
@@ -80,12 +80,14 @@ pub fn moment(history: History, at: &str) -> Result<Trace, TraceError> {
     check_within("at", time_us, &history).map_err(wrong)?;
     let mut examiner = Examiner::of(history.doctor.clone());
     examiner.tell_of_option("at", Note::Moment { hours: time_us as f64 / 3.6e9 });
-    let is_misjudged = |(index, job): (usize, &cell::Job)| {
-        let is_service = history.is_service(cell::JobId::from_index(index));
-        job.tasks.len() > 1 && !job.tied_to_machines && job.priority.band().is_prod() != is_service
-    };
-    if history.cell.jobs.iter().enumerate().any(is_misjudged) {
-        examiner.tell_of_option("at", Note::ProductionAsServices);
+    // The stored runs of 0.6 take the production jobs for the services.
+    if !of.is_of_0_6 {
+        for id in (0..history.cell.jobs.len()).map(JobId::from_index) {
+            let (job, is_service) = (history.cell.job(id), history.is_service(id));
+            if job.tasks.len() > 1 && is_service != job.is_service() {
+                history.cell.jobs[id.index()].service = Some(is_service);
+            }
+        }
     }
     let cell = history.moment(time_us);
     if cell.jobs.is_empty() || cell.machines.is_empty() {
@@ -163,7 +165,11 @@ fn load_named(
         )));
     }
     if let Some(at) = &named.reading.at {
-        return moment(uncut(named, options, over_time, Holding::Whole(None))?.history, at);
+        return moment(
+            uncut(named, options, over_time, Holding::Whole(None))?.history,
+            at,
+            over_time,
+        );
     }
     let Some(snapshot) = format.snapshot else {
         return Err(named.error(problem!(

@@ -766,6 +766,7 @@ impl State {
             alloc_set: None,
             tied_to_machines: false,
             max_disrupted: None,
+            service: None,
             tasks: CowVec::default(),
         }
     }

@@ -399,6 +399,7 @@ fn finish(
     let warnings: String =
         status.warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
     status.text = warnings + &std::mem::take(&mut files.text);
+    status.warnings.append(&mut files.cautions);
     files.explanations = why::update_pages(plan, records, &store.folder, lab)?;
     let with_inputs = host.spelling().option("with-inputs=true");
     status.text += &why::pointers(plan, &files.explanations, &store.folder, &with_inputs);

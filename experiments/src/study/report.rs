@@ -81,6 +81,8 @@ pub(super) struct Files {
     pub failed_controls: Vec<String>,
     /// The warnings without which the results would mislead.
     pub warnings: Vec<String>,
+    /// The cautions that are warnings. `text` has them already.
+    pub cautions: Vec<String>,
     /// The pages that say why a policy loses.
     pub explanations: Vec<why::Link>,
 }
@@ -248,6 +250,7 @@ impl Files {
         let cautions = cautions::of(&results, inputs);
         let of_study = prefix.strip_suffix('/').map_or(String::new(), |name| format!("{name}: "));
         self.text.extend(cautions.iter().map(|caution| caution.line(&of_study)));
+        self.cautions.extend(cautions.iter().filter_map(|caution| caution.as_warning(&of_study)));
         if !self.text.is_empty() && !self.text.ends_with("\n\n") {
             self.text.push('\n');
         }

@@ -1,4 +1,4 @@
-//! Warnings about a study's own code and costs. Unlike its [cautions](super::cautions), Python also raises them as warnings.
+//! Warnings about a study's own code and costs. Unlike its [cautions](super::cautions), they also apply to a benchmark.
 
 use std::collections::{BTreeMap, BTreeSet};
 

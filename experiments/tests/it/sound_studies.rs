@@ -131,12 +131,13 @@ fn the_runs_of_a_seed_get_the_same_arrivals_at_one_offered_load() {
 options: { trace: jobs.csv, offered-load: 0.5 }
 vary: { cluster: ['4:cpu=1', '8:cpu=1'] }
 seeds: 1
-metrics: [makespan_s]",
+metrics: [makespan_s, offered_load]",
     );
     site.run("run study.yaml --out out");
 
     // 400 core-seconds are half of what four cores do in 200 s. The last job arrives then, and does not wait.
     assert_eq!(values(&site, "makespan_s"), [300.0; 2]);
+    assert_eq!(values(&site, "offered_load"), [0.5, 0.25]);
     site.run("verify out");
 }
 

@@ -195,11 +195,10 @@ impl CompactRules {
         self.operations().check(&trace.cell)
     }
 
-    /// Adds the racks, preferences and taints to a cell. The services of a single moment are its production jobs.
+    /// Adds the racks, preferences and taints to a cell.
     pub(super) fn configure(self, cell: &mut Cell) {
         let jobs = (0..cell.jobs.len()).map(JobId::from_index);
-        let services: Vec<JobId> =
-            jobs.filter(|&job| cell.job(job).priority.band().is_prod()).collect();
+        let services: Vec<JobId> = jobs.filter(|&job| cell.job(job).is_service()).collect();
         self.operations().apply(cell, &services);
         if self.spread {
             replay::what_if::spread_jobs(cell);

@@ -529,6 +529,9 @@ impl Setup {
     fn drawn(&self, work: &Work, seed: u64) -> anyhow::Result<Work> {
         let mut work = work.clone();
         work.fixed_size = self.size;
+        // The load of a run that takes the size of another may be far from the one that it names.
+        work.measures_load = work.edition == Edition::Current
+            && self.replay().is_some_and(|run| run.offered_load().is_some());
         if self.resamples {
             work.draw_jobs(seed)?;
         }

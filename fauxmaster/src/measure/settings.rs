@@ -125,17 +125,23 @@ fn of_policy(policy: &Policy, input: &Input) -> Settings {
         set("queue", None);
     }
     if policy.preemption() == Preemption::Policy {
-        let rule = match () {
-            () if abilities.weighs_losses => "least loss",
-            () if abilities.plans => "borg",
-            () => "kubernetes",
-        };
-        set("preemption", (!has_hook(&["victims"])).then_some(rule));
+        set("preemption", own_preemption(policy));
     }
     if abilities.reads_pods && shares_gpus(input) {
         set("whole-gpus", Some("on"));
     }
     settings
+}
+
+/// Names the rule of preemption that a policy brings; `None` if a hook chooses the victims.
+pub(crate) fn own_preemption(policy: &Policy) -> Option<&'static str> {
+    let abilities = policy.abilities();
+    match () {
+        () if policy.hooks().is_some_and(|hooks| hooks.first_of(&["victims"]).is_some()) => None,
+        () if abilities.weighs_losses => Some("least loss"),
+        () if abilities.plans => Some("borg"),
+        () => Some("kubernetes"),
+    }
 }
 
 /// Whether some task asks for a part of a GPU.

@@ -35,6 +35,12 @@ pub(super) struct Summary<'a> {
     pub(super) focus: Focus,
     /// The options that changed the workload or the cell, each after a blank.
     pub(super) changes: &'a str,
+    /// The policy's own rule of preemption, unless an option has replaced it.
+    pub(super) preemption: Option<&'a str>,
+    /// Whether tasks wait in kube-scheduler's own queue.
+    pub(super) has_back_off: bool,
+    /// As [`replay::Scenario::averages_end_us`].
+    pub(super) averages_end_us: Option<u64>,
     pub(super) caveats: &'a [&'a str],
     pub(super) is_interrupted: bool,
 }
@@ -74,11 +80,16 @@ impl Summary<'_> {
         if let Some(load) = report.offered_load {
             what += &format!(" at an offered load of {:.2} ({})", load.value, load.resource);
         }
+        let has_priorities = report.bands.len() > 1
+            || report.metrics.value("preemptions").is_some_and(|count| count > 0.0);
+        let preemption = self.preemption.filter(|_| has_priorities);
         let how = format!(
-            "Policy: {}; queue: {}{}; accounting: {}; start: {}; seed: {}.",
+            "Policy: {}; queue: {}{}{}{}; accounting: {}; start: {}; seed: {}.",
             report.policy,
             report.queue,
+            if self.has_back_off { " with back-off" } else { "" },
             if report.oracle { " (oracle)" } else { "" },
+            preemption.map(|rule| format!("; preemption: {rule}")).unwrap_or_default(),
             accounting(report),
             report.start,
             report.seed
@@ -91,6 +102,17 @@ impl Summary<'_> {
             lines.push(format!(
                 "The metrics leave out a warm-up of {}.",
                 duration(report.warm_up_s)
+            ));
+        }
+        let counted_s = report.begin_s + report.warm_up_s..report.end_s;
+        let averages_end_s = self.averages_end_us.map(|us| us as f64 / 1e6);
+        // A very short drain changes no average.
+        let is_early =
+            |end_s: &f64| *end_s < counted_s.end - (counted_s.end - counted_s.start) / 100.0;
+        if let Some(end_s) = averages_end_s.filter(|&it| it > counted_s.start).filter(is_early) {
+            lines.push(format!(
+                "Averages over time end with the arrivals, after {}.",
+                duration(end_s - report.begin_s)
             ));
         }
         lines

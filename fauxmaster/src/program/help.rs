@@ -14,7 +14,7 @@ pub(super) const LAYOUT: Layout = Layout {
     ],
     options: option_groups,
     examples: &[
-        "fauxmaster replay --trace part:100:google-2011-4h --start empty --accounting limits --offered-load 0.95 --policy shape-fit-2",
+        "fauxmaster replay --trace part:100:google-2011-4h --policy shape-fit-2",
         "fauxmaster policies",
         "fauxmaster kube-decisions recording.json",
     ],

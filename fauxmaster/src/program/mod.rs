@@ -82,7 +82,7 @@ enum Command {
     /// A replay is a discrete-event simulation. Tasks arrive, run, fail, are evicted and return to the queue, and the
     /// policy places them.
     ///
-    /// Example: fauxmaster replay --trace part:100:google-2011-4h --start empty --accounting limits --offered-load 0.95 --policy shape-fit-2
+    /// Example: fauxmaster replay --trace part:100:google-2011-4h --policy shape-fit-2
     Replay(Box<replay::Arguments>),
     /// Print statistics of a trace.
     ///

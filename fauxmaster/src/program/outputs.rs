@@ -231,8 +231,8 @@ impl<'a> Outputs<'a> {
         Ok(())
     }
 
-    pub(super) fn describe(&mut self, run: &Run) -> anyhow::Result<()> {
-        self.settings = self.args.export.as_ref().map(|_| run.export_settings()).transpose()?;
+    pub(super) fn describe(&mut self, run: &Run, work: &Work) -> anyhow::Result<()> {
+        self.settings = self.args.export.as_ref().map(|_| run.export_settings(work)).transpose()?;
         Ok(())
     }
 

@@ -32,6 +32,7 @@ use crate::checkpoint::Checkpoint;
 use crate::detail::{BRIEF_LINES_MAX, Detail, DetailArgs, Printed};
 use crate::focus::Focus;
 use crate::kube::real::RealScheduler;
+use crate::measure::settings::own_preemption;
 use crate::metrics::CsvRow;
 use crate::notes::NoteCode;
 use crate::policy_files;
@@ -129,7 +130,7 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let mut checkpoint = args.checkpoint.clone().map(Checkpoint::at);
     let asked = resolve(args, checkpoint.as_ref())?;
     let (run, work, replay_options, real) = prepare(args, &asked, checkpoint.as_ref())?;
-    outputs.describe(&run)?;
+    outputs.describe(&run, &work)?;
     let record = real.as_ref().and_then(RealScheduler::record_path);
     let check_outputs = || user_files::check_outputs(args.output_paths().chain(record));
     check_outputs()?;
@@ -204,11 +205,18 @@ pub(crate) fn run(args: &Arguments) -> anyhow::Result<ExitCode> {
     let caveats = run.caveats(report.accounting);
     let warnings = report.warnings.iter().map(|warning| format!("warning: {warning}")).collect();
     let printed = if detail == Detail::Brief {
-        let focus = Focus::of(&work.recording);
+        let (focus, policy) = (Focus::of(&work.recording), &replay_options.policy);
         let summary = Summary {
             report: &report,
             focus,
             changes: &asked.changes(),
+            preemption: own_preemption(policy)
+                .filter(|_| run.preemption.is_none() && !run.is_recorded()),
+            has_back_off: policy.abilities().has_own_queue
+                && run.queue.is_none()
+                && !run.has_master_rules()
+                && !work.recording.gangs,
+            averages_end_us: work.scenario.averages_end_us,
             caveats: &caveats,
             is_interrupted,
         };

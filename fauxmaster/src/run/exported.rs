@@ -10,6 +10,7 @@ use traces::google_2019::settings::ExportSettings;
 use super::config::UNSTATED;
 use super::stored::OWN_ORDER;
 use super::{Edition, Run, RunConfig};
+use crate::work::Work;
 
 /// The options about the scheduler and the time that counts. Another value for the first of a group leaves all of that group out.
 const GROUPS: [&[&str]; 14] = [
@@ -54,7 +55,7 @@ fn is_built_in(policy: &str) -> bool {
 
 impl Run {
     /// Returns the settings for an export of this replay, which is [settled](Run::settled).
-    pub(crate) fn export_settings(&self) -> anyhow::Result<ExportSettings> {
+    pub(crate) fn export_settings(&self, work: &Work) -> anyhow::Result<ExportSettings> {
         if self.is_recorded() {
             return Ok(ExportSettings::of(&self.trace)?.unwrap_or(ExportSettings::new(Map::new())));
         }
@@ -66,6 +67,9 @@ impl Run {
         let mut settings = ExportSettings::new(options);
         if self.edition == Edition::V0_6 {
             settings = settings.of_0_6();
+        } else {
+            settings.arrivals_us =
+                Some(self.arrivals_end_us(work).saturating_sub(work.recording.begin_us));
         }
         if !is_built_in(self.policy_name()) {
             for &name in GROUPS.into_iter().filter(|group| group.contains(&"policy")).flatten() {
@@ -90,6 +94,15 @@ impl Run {
         let more = self.changes_among(|name| NOT_CARRIED.contains(&name));
         settings.caveats.extend((!more.is_empty()).then(|| format!("its replay also had{more}")));
         Ok(settings)
+    }
+
+    /// Returns the time after which nothing arrives. The tables of an export also have the drain that followed it.
+    pub(super) fn arrivals_end_us(&self, work: &Work) -> u64 {
+        let settings = ExportSettings::of(&self.trace).ok().flatten();
+        let keeps_clock = !work.is_stretched() && self.trace_name.options().from.is_none();
+        let stated_us = settings.and_then(|it| it.arrivals_us).filter(|_| keeps_clock);
+        work.arrivals_end_us()
+            .min(work.recording.begin_us.saturating_add(stated_us.unwrap_or(u64::MAX)))
     }
 
     /// Returns the names that the trace itself gives weights. They need not have jobs in it.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::bail;
 use cell::{Capacity, Constraint, JobId, Resources};
 use traces::history::History;
-use warnings::{Problem, Warning, problem};
+use warnings::{Note, Problem, Warning, problem};
 
 use super::{Edition, Run};
 use crate::args::AccountingName;
@@ -36,6 +36,15 @@ fn copies(task: Amounts, machine: Amounts) -> u64 {
     by_resource.min().unwrap_or(u64::MAX)
 }
 
+/// Returns the sum of sizes, each of which comes with its number.
+fn total(sizes: impl Iterator<Item = (Amounts, u64)>) -> Amounts {
+    sizes.fold([0; 4], |sum, (size, count)| {
+        std::array::from_fn(|resource| {
+            sum[resource].saturating_add(size[resource].saturating_mul(count))
+        })
+    })
+}
+
 fn written(amounts: Amounts, resource: usize) -> String {
     let amount = amounts[resource];
     match resource {
@@ -53,6 +62,8 @@ enum Shortage {
     Machine { task: Amounts, most: Amounts },
     /// The cell holds only some tasks of its gang.
     Gang { task: Amounts, count: u64, held_count: u64 },
+    /// The cell holds the tasks of each size in its gang, but has less than their sum.
+    Sum { sum: Amounts },
 }
 
 impl Shortage {
@@ -67,6 +78,10 @@ impl Shortage {
                 count,
                 request = all(task),
                 held_count
+            ),
+            Self::Sum { sum } => problem!(
+                "it needs {request} at once, which is more than all machines that it may use have",
+                request = all(sum)
             ),
             Self::Machine { task, most } => {
                 match (0..task.len()).find(|&resource| task[resource] > most[resource]) {
@@ -122,7 +137,7 @@ impl EmptyCell {
         }
         let least = history.terms(id).and_then(|terms| terms.gang_min);
         let least = least.or(history.profile(id).task_counts.map(|[least, ..]| least));
-        requests().find_map(|(task, count)| {
+        let of_one_size = requests().find_map(|(task, count)| {
             let count = least.map_or(count, |least| count.min(least.into()));
             match held_count(task) {
                 // The one machine is a pool of processors.
@@ -140,6 +155,11 @@ impl EmptyCell {
                 held_count => (self.has_fixed_size && held_count < count)
                     .then_some(Shortage::Gang { task, count, held_count }),
             }
+        });
+        let needs_all = self.has_fixed_size && least.is_none() && history.is_gang(id);
+        of_one_size.or_else(|| {
+            let sum = needs_all.then(|| total(requests()))?;
+            (copies(sum, total(sizes.iter().copied())) == 0).then_some(Shortage::Sum { sum })
         })
     }
 }
@@ -202,15 +222,25 @@ impl Run {
         }
 
         let (count, are_all) = (found.job_count, found.job_count == all_count);
-        let are_many = count * LEFT_OUT_ONE_IN > all_count && !self.lenient;
+        // One array may be most of the work. The tasks of a gang only say how wide it is.
+        let have_most_tasks =
+            !work.recording.gangs && found.task_count * 2 > work.survey().task_count;
+        let are_many = (count * LEFT_OUT_ONE_IN > all_count || have_most_tasks) && !self.lenient;
         if let Some((job, shortage)) = found.named.first().filter(|_| are_all || are_many) {
-            let splitting = match *shortage {
+            let mut notes = work.recording.doctor.findings.iter().filter_map(|it| it.note());
+            let near_miss = notes.find(|note| matches!(note, Note::NearMisses { .. }));
+            let cure = match *shortage {
+                _ if let Some(note) = near_miss => {
+                    problem!("; {note}", note = Problem::from(note.clone()))
+                }
                 Shortage::Machine { task, most }
                     if traits.is_job_table && copies(task.map(|asks| asks.min(1)), most) > 0 =>
                 {
                     problem!("; to split jobs that are larger than a node, add {--columns=nodes=-}")
                 }
-                Shortage::Machine { .. } | Shortage::Gang { .. } => Problem::default(),
+                Shortage::Machine { .. } | Shortage::Gang { .. } | Shortage::Sum { .. } => {
+                    Problem::default()
+                }
             };
             let leaving = match are_all {
                 true => Problem::default(),
@@ -219,15 +249,13 @@ impl Run {
             bail!(
                 problem!(
                     UnfitTrace,
-                    "{source}: {count} of {all_count:job} can never run, such as {job:?}: {reason}; check the machines{splitting}{leaving}",
+                    "{source}: {count} of {all_count:job} can never run, such as {job:?}: {reason}; check the machines{cure}{leaving}",
                     source = self.trace_name.without_options(),
                     count,
                     all_count,
                     job,
                     reason = shortage.reason(),
-                    splitting,
-                    leaving
-                )
+                    cure, leaving)
                 .on_one_line()
             );
         }
@@ -259,7 +287,9 @@ impl Run {
         work.warnings.push(Warning::UnplaceableTasks {
             count: task_count,
             has_more: job_count > named.len() as u64,
-            are_gangs: named.iter().any(|(_, shortage)| matches!(shortage, Shortage::Gang { .. })),
+            are_gangs: named
+                .iter()
+                .any(|(_, shortage)| !matches!(shortage, Shortage::Machine { .. })),
             names: named.into_iter().map(|(name, _)| name).collect(),
             left_out_job_count: Some(job_count),
         });

@@ -306,7 +306,7 @@ impl Run {
     /// Applies `--average-until` to work whose arrivals are final.
     fn end_averages(&self, work: &mut Work) {
         let ends_early = self.average_until == Some(AveragesEnd::Arrivals);
-        work.scenario.averages_end_us = ends_early.then(|| work.arrivals_end_us());
+        work.scenario.averages_end_us = ends_early.then(|| self.arrivals_end_us(work));
     }
 
     /// Whether nothing but a built-in autoscaler and the metrics reads the types and terms of machines.

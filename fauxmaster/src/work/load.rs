@@ -59,6 +59,11 @@ impl Work {
         }
     }
 
+    /// Whether an offered load has changed the times of the arrivals.
+    pub(crate) fn is_stretched(&self) -> bool {
+        self.stretch.is_some()
+    }
+
     /// Leaves the offered load out of reports, which saves a replay for each.
     pub fn skip_measuring_load(&mut self) {
         self.measures_load = false;

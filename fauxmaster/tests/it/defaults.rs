@@ -1,5 +1,6 @@
 //! A replay with nothing but its inputs gives the answer that can be worked out by hand, and each default can be turned off.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::{Command, Output};
 
@@ -146,6 +147,90 @@ fn time_limits_hold_under_every_queue() {
         check(&site, &format!("{options}{queue}"), "makespan_s", 1020.0);
     }
     check(&site, &format!("{options} --columns requested=-"), "makespan_s", 5020.0);
+}
+
+#[test]
+fn the_time_limits_of_a_log_can_be_ignored_or_get_a_unit() {
+    let in_minutes = log(2, &[[0, 100, 1, 2], [0, 600, 1, 10]]);
+    let error = String::from_utf8(run(&in_minutes, "--trace log.swf").stderr).unwrap();
+    for (reading, makespan_s) in [("9:min", 600.0), ("-", 600.0), ("9:s", 10.0)] {
+        let option = format!("--columns requested={reading}");
+        assert!(error.contains(&option), "{error}");
+        check(&in_minutes, &format!("--trace log.swf {option}"), "makespan_s", makespan_s);
+    }
+    assert_eq!(run(&in_minutes, "--trace log.swf --columns requested=4").status.code(), Some(2));
+}
+
+#[test]
+fn a_shortage_among_the_last_jobs_counts() {
+    let site = site(&[
+        (
+            "jobs.csv",
+            "id,submit,duration,cpu,ram a,0,600,1,1Gi x,7200,3600,2,4Gi y,7200,3600,2,4Gi",
+        ),
+        ("usage.csv", "id,time,cpu,ram a,0,1,1Gi x,7200,2,7Gi y,7200,2,7Gi"),
+    ]);
+    let options = "--trace jobs.csv --usage usage.csv --cluster 1:cpu=4,ram=8Gi";
+    check(&site, options, "memory_shortage_share", 1.0 / 3.0);
+}
+
+#[test]
+fn the_last_change_of_usage_holds_to_the_end_of_the_job() {
+    let site = site(&[
+        ("jobs.csv", "id,submit,duration,cpu a,0,3600,4"),
+        ("usage.csv", "id,time,cpu a,0,2 a,900,4"),
+    ]);
+    // A quarter of an hour at half of the peak power, and the rest at the peak.
+    let options = "--trace jobs.csv --usage usage.csv --cluster 1:cpu=4,idle=0W,peak=1kW";
+    check(&site, options, "energy_kwh", 0.875);
+}
+
+#[test]
+fn the_averages_of_an_export_end_when_those_of_its_replay_did() {
+    let site = site(&[("jobs.csv", "id,submit,duration,cpu a,50,100,4 b,500,100,4 c,1050,900,1")]);
+    for source in ["jobs.csv --cluster 1:cpu=4", "part:5:google-2011-4h --drain --warm-up 0s"] {
+        let first = replay(&site, &format!("--trace {source} --export export"));
+        let allocation = first["metrics"]["cpu_allocation"]["value"].as_f64().unwrap();
+        check(&site, "--trace google-2019:export", "cpu_allocation", allocation);
+        fs::remove_dir_all(site.folder.path().join("export")).unwrap();
+    }
+}
+
+#[test]
+fn the_heading_names_what_the_policy_brings_and_where_averages_end() {
+    let site =
+        crate::services::site("1:cpu=1", "submit,duration,cpu,priority 0,600,1,0 3600,60,1,200");
+    for (options, expected) in [
+        ("", "queue: fifo; preemption: least loss;"),
+        ("--policy borg-hybrid", "queue: fifo; preemption: borg;"),
+        ("--policy kube-1.34", "queue: fifo with back-off; preemption: kubernetes;"),
+        ("--policy kube-1.34 --queue fifo", "queue: fifo; preemption: kubernetes;"),
+        ("", "Averages over time end with the arrivals, after 60 min."),
+    ] {
+        let text =
+            String::from_utf8(site.run(&format!("replay {options} --trace")).stdout).unwrap();
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn a_packing_spreads_the_services_that_the_table_declares() {
+    for (priority, column, machine_count) in
+        [(100, "service", 4), (100, "other", 1), (200, "other", 4), (200, "gang", 1)]
+    {
+        let jobs =
+            format!("id,submit,duration,cpu,tasks,priority,{column} a,0,60,1,4,{priority},true");
+        let site = crate::services::site("4:cpu=8", &jobs);
+        // The second packing reads the trace from the cache.
+        for _ in 0..2 {
+            let output = site.run("pack --at peak --placements out.csv --trace");
+            assert!(output.status.success(), "{output:?}");
+            let machines = BTreeSet::from_iter(
+                site.rows("out.csv").into_iter().map(|row| row["machine"].clone()),
+            );
+            assert_eq!(machines.len(), machine_count, "{jobs}");
+        }
+    }
 }
 
 #[test]

@@ -264,7 +264,7 @@ fn a_drain_ends_although_spot_machines_never_outlive_the_start_delay() {
     let site = jobs("submit,duration,cpu 0,100,1");
     let report = site.replay(
         "--check-invariants --cluster 0:cpu=2,max=1,price=1,spot=true --autoscaler per-task --spot-rate 100 \
-         --start-delay 1h --attempts attempts.csv",
+         --start-delay 1h --lenient --attempts attempts.csv",
     );
     assert!(report["warnings"].to_string().contains("their machines were no longer taken away"));
     assert_eq!(site.rows("attempts.csv")[0]["cause"], "finished");
@@ -372,7 +372,7 @@ fn a_drain_waits_for_a_gang_whose_spot_machines_are_seldom_all_up() {
     for (rate, is_switched_off) in [(1.2, false), (10.0, true)] {
         let report = site.replay(&format!(
             "--cluster 0:cpu=2,max=32,price=1,spot=true,boot=10m --spot-rate {rate} --autoscaler karpenter-style \
-             --after-eviction continue --check-invariants --tasks tasks.csv"
+             --after-eviction continue --lenient --check-invariants --tasks tasks.csv"
         ));
         assert_eq!(site.rows("tasks.csv")[0]["final_state"], "finished");
         assert_eq!(

@@ -134,7 +134,7 @@ fn a_report_has_the_peak_of_the_load_and_warns_of_overload() {
         report["warnings"][0]
             .as_str()
             .unwrap()
-            .contains("25.0 % of the demand is above the capacity"),
+            .contains("1.50 times the capacity, and 25.0 % of it waits"),
         "{}",
         report["warnings"]
     );

@@ -113,6 +113,10 @@ fn an_ordinary_table_is_read_with_no_note_but_its_unread_columns() {
             "fauxmaster: jobs.csv: unread columns: cores\n",
         ),
         ("id,submit,duration,cpu a,0,10h,4 b,0,10h,4", ""),
+        (
+            "id,submit,duration,cpu,disk_io,gpu_temp,memory_bandwidth a,0,60,4,7,70,9",
+            "fauxmaster: jobs.csv: unread columns: disk_io, gpu_temp, memory_bandwidth\n",
+        ),
         (DATED_JOB.1, ""),
     ] {
         let output =
@@ -220,11 +224,41 @@ fn a_job_that_can_never_run_is_refused_by_its_name_and_resource() {
     for (jobs, subject, readings) in [
         ("cpu,nodes x,0,60,12,1 b,0,60,1,1", "cpu=12", &["--columns nodes=-", "--lenient"][..]),
         ("cpu,gpu x,0,60,2,1 b,0,60,2,0", "gpu=1", &["--lenient"]),
+        ("cpu,tasks x,0,60,12,2 b,0,60,2,1", "cpu=24 at once", &["--lenient"]),
         ("cpu x,0,60,24 b,0,60,2", "3 times cpu=8", &["--lenient"]),
     ] {
         check(&[("jobs.csv", &format!("id,submit,duration,{jobs}"))], options, subject, readings);
     }
     replay(&site(&[("jobs.csv", "id,submit,duration,cpu wide,0,60,12")]), options);
+}
+
+#[test]
+fn a_job_that_is_too_large_only_for_its_partition_is_refused() {
+    let site = site(&[
+        ("machines.csv", "name,cpu,partition m,3,x n,2,y"),
+        ("jobs.csv", "id,submit,duration,cpu,partition wide,0,60,3,y small,0,60,1,y"),
+    ]);
+    let error = refusal(&site, "replay --trace jobs:machines.csv,jobs.csv");
+    assert!(error.contains(r#"such as "wide": it needs cpu=3 at once"#), "{error}");
+}
+
+#[test]
+fn one_array_that_has_most_tasks_is_not_left_out_unasked() {
+    let small: String = (0..30).map(|id| format!(" {id},0,60,1,1Gi,1")).collect();
+    let jobs = format!("id,submit,duration,cpu,ram,tasks array,0,60,1,99Gi,500{small}");
+    check(
+        &[("jobs.csv", &jobs)],
+        "--trace jobs.csv --cluster 2:cpu=8,ram=64Gi",
+        "array",
+        &["--lenient"],
+    );
+}
+
+#[test]
+fn one_single_time_of_submission_needs_no_unit() {
+    let site = site(&[("jobs.csv", "id,submit,duration,cpu a,36000,60,4 b,36000,60,4")]);
+    let report = replay(&site, "--trace jobs.csv --cluster 1:cpu=4");
+    assert_eq!(report["metrics"]["makespan_s"]["value"], 120.0);
 }
 
 #[test]

@@ -151,8 +151,9 @@ fn the_engine_gets_the_defaults_of_a_run() {
 
 /// Returns a log of seven hours on four nodes of four processors.
 fn job_log() -> Site {
-    let site = Site::swf(
+    let site = Site::swf_with_limit(
         16,
+        3000,
         (0..60_u32)
             .map(|at| (400 * u64::from(at), 900 + 70 * u64::from(at * 7 % 30), 1 + at * 5 % 7)),
     );

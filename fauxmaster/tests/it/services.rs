@@ -156,9 +156,16 @@ fn replicas_recover_when_there_is_room_or_after_the_repair() {
 }
 
 #[test]
-fn a_drain_ends_although_failures_keep_restarting_its_task() {
-    let report = site("1:cpu=1", "submit,duration 0,1d")
-        .replay("--machine-mtbf 1m --repair-time 1s --after-eviction restart");
+fn a_drain_that_ends_only_because_failures_stop_is_refused_unless_lenient() {
+    let (site, failures) =
+        (site("1:cpu=1", "submit,duration 0,1d"), "--machine-mtbf 1m --repair-time 1s");
+    let error = site.refusal(&format!("replay {failures}"));
+    assert!(
+        error.contains("no longer failed") && error.contains("--checkpoint-interval"),
+        "{error}"
+    );
+
+    let report = site.replay(&format!("{failures} --lenient"));
     assert!(report["warnings"].to_string().contains("machines no longer failed"));
     assert_eq!(report["tasks"]["waiting"], 0);
 }

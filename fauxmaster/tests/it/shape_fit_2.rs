@@ -69,12 +69,12 @@ fn rows_of_a_service_are_spread_and_gangs_and_batch_jobs_are_not() {
 }
 
 #[test]
-fn a_packing_says_that_it_does_not_know_the_services_of_lower_bands() {
+fn a_packing_spreads_a_service_of_several_rows() {
     let site =
         site("2:cpu=4", "id,submit,duration,cpu,service,priority a,0,9,1,web,100 b,0,9,1,web,100");
-    let notes =
-        String::from_utf8(site.run("pack --at peak --policy shape-fit-2 --trace").stderr).unwrap();
-    assert!(notes.contains("takes the production jobs for its services"), "{notes}");
+    site.run("pack --at peak --policy shape-fit-2 --placements out.csv --trace");
+    let rows = site.rows("out.csv");
+    assert_ne!(rows[0]["machine"], rows[1]["machine"]);
 }
 
 /// Four services that each ask for 1 of 4 cores start on the second day. Two use 3 cores by day, and two by night.

@@ -109,9 +109,10 @@ fn a_job_that_misses_a_size_by_gb_against_gib_is_reported() {
     site.write("types.csv", ["type,cpu,mem_gb,price", "small,8,32,1", "large,16,64,2"]);
     let options = "--autoscaler per-task --catalogue types.csv";
     assert!(said(&site, options).contains("misses machines of 32 GB"));
+    let refusal = site.refusal("replay --cluster 2:cpu=8,ram=32G");
     assert!(
-        said(&site, "--cluster 2:cpu=8,ram=32G --columns nodes=-")
-            .contains("write Gi in --cluster")
+        refusal.contains("can never run") && refusal.contains("write Gi in --cluster"),
+        "{refusal}"
     );
     let binary = format!("{options} --columns catalogue.ram=mem_gb:GiB");
     assert_metric(&site, &binary, "cost", 1.0);

@@ -82,7 +82,7 @@ impl Warning {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "most warnings state a fact")]
     const fn sequel(&self, is_lenient: bool) -> Option<Sequel> {
-        use Code::{MissingOption, Other, UnclearUnit, UnfitTrace, WarmUpTooLong};
+        use Code::{MissingOption, Other, Stuck, UnclearUnit, UnfitTrace, WarmUpTooLong};
 
         Some(match self {
             Self::TableDoubt { note, .. } | Self::ReadingDoubt { note, .. } => {
@@ -107,6 +107,11 @@ impl Warning {
             Self::MachinesWithoutPower => (
                 UnfitTrace,
                 ", although others state theirs; give them both, which may be 0, or confirm that with {--lenient=true}",
+            ),
+            Self::FailuresSwitchedOff | Self::InterruptionsSwitchedOff => (
+                Stuck,
+                ", which makes the result too good; keep work with {--checkpoint-interval}, end the replay with {--until}, \
+                 or accept that with {--lenient=true}",
             ),
             Self::HookWithoutMarket { .. } => (MissingOption, IF_LENIENT),
             Self::SeriesEndsEarly { .. } => (UnfitTrace, IF_LENIENT),

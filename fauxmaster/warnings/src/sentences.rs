@@ -64,8 +64,8 @@ impl Warning {
                  time"
             }
             Self::Overload { .. } => {
-                "the cell is overloaded, which matters more than placement: the offered load peaks at {peak:.2}, and \
-                 {excess:%} % of the demand is above the capacity, so it waits under any scheduler"
+                "the cell is overloaded, which matters more than placement: the demand peaks at {peak:.2} times the capacity, and \
+                 {excess:%} % of it waits under any scheduler"
             }
             Self::OfferedLoadMissed { .. } => "the offered load is {load:.3} instead of {wanted}",
             Self::DecidingTask { .. } => {

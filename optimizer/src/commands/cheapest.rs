@@ -81,7 +81,8 @@ pub(crate) fn run_cheapest(
         share == CompactRules::default().pending_share || share.is_none_or(|it| it.value() == 0.0),
         "--pending-share does not go with --catalogue, which places every task"
     );
-    catalogue.doctor.lines(|_| !shape.trace.quiet).iter().for_each(|it| note(NAME, it));
+    let doubts = catalogue.doctor.clone().only(|finding| !finding.is_routine());
+    doubts.lines(|_| !shape.trace.quiet).iter().for_each(|it| note(NAME, it));
     if catalogue.types[0].machine.terms().price.is_none() {
         note(NAME, "the catalogue has no `price`, so each machine costs 1");
     }

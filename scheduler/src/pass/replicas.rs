@@ -70,7 +70,7 @@ fn service_of(snapshot: &Snapshot<'_>, id: JobId) -> Option<JobId> {
     }
     let service = match &snapshot.services {
         Some(services) => services.first_job(id),
-        None => job.priority.band().is_prod().then_some(id),
+        None => job.is_service().then_some(id),
     };
     service.or_else(|| job.spread.iter().any(|rule| rule.max_per_domain.is_none()).then_some(id))
 }

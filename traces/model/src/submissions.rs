@@ -71,6 +71,7 @@ pub fn job_of_alike(
         alloc_set: None,
         tied_to_machines: false,
         max_disrupted: None,
+        service: None,
         tasks: (0..task_count).map(|index| Task::new(index, limit)).collect(),
     }
 }

@@ -674,6 +674,7 @@ impl Builder {
                 alloc_set: None,
                 tied_to_machines: priority == scale::priority(scale::PRIORITY_MONITORING),
                 max_disrupted: None,
+                service: None,
                 tasks: tasks.into(),
             });
         }

@@ -183,6 +183,7 @@ impl Builder {
                 alloc_set: None,
                 tied_to_machines: priority == scale::PRIORITY_MONITORING,
                 max_disrupted: None,
+                service: None,
                 tasks: tasks.into(),
             });
         }

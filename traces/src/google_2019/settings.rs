@@ -8,7 +8,7 @@ use traces_tables::input::InputFile;
 
 use crate::source::Source;
 
-/// Version 1 has the same keys, and leaves out the options that had the defaults of release 0.6.
+/// Version 1 has no `arrivals_us`, and leaves out the options that had the defaults of release 0.6.
 const VERSION: u32 = 2;
 
 /// The content of `settings.json`.
@@ -21,6 +21,9 @@ pub struct ExportSettings {
     /// What the options cannot say. Each reading warns of it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<String>,
+    /// The time from the beginning of the replay to the end of its arrivals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arrivals_us: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) slurm: Option<SlurmSettings>,
 }
@@ -32,7 +35,7 @@ impl ExportSettings {
     /// Makes settings of these options.
     #[must_use]
     pub const fn new(options: Map<String, Value>) -> Self {
-        Self { version: VERSION, options, caveats: Vec::new(), slurm: None }
+        Self { version: VERSION, options, caveats: Vec::new(), arrivals_us: None, slurm: None }
     }
 
     /// Whether options that the file leaves out have the defaults of release 0.6.

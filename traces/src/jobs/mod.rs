@@ -43,6 +43,7 @@ use crate::machines::{self, features, gpu_types, machine_table};
 
 pub(crate) use self::build::{DATE_US_MIN, build, origin_us};
 use self::infer::Inferred;
+pub(crate) use self::plausibility::overrun_limits;
 pub(crate) use self::preset::Extra;
 pub use self::preset::Preset;
 pub use self::read::{JobRow, Jobs};

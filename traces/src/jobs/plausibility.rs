@@ -78,9 +78,13 @@ pub(super) fn check(jobs: &mut Jobs, columns: &Columns, examiner: &mut Examiner)
     if let Some(Note::DayNumbers { duration, .. }) = &mut day_numbers {
         *duration = in_days().map(pasteable);
     }
+    let runs =
+        || rows.iter().filter(|it| !it.has_failed).filter_map(|it| it.duration.zip(it.requested));
     let doubts = [
         day_numbers,
-        requested.as_ref().and_then(|column| overrun_limits(rows, column, columns.has_bare_limits)),
+        requested.as_ref().and_then(|column| {
+            overrun_limits(runs, column, pasteable(column), columns.has_bare_limits)
+        }),
         columns.is_of_workbook.then(in_days).flatten().map(|column| Note::DurationsInDays {
             column: column.to_owned(),
             pasteable: pasteable(column),
@@ -127,7 +131,11 @@ fn count_repeated_rows(jobs: &Jobs, examiner: &mut Examiner) {
 
 fn has_day_numbers(rows: &JobRows) -> bool {
     let times = || rows.iter().filter_map(|job| job.submit);
-    times().min().zip(times().max()).is_some_and(|(first, last)| look_like_day_numbers(first, last))
+    // The unit of one single time changes no result.
+    let has_more_times = || rows.iter().any(|job| job.start.or(job.end).is_some());
+    let span =
+        times().min().zip(times().max()).filter(|(first, last)| first < last || has_more_times());
+    span.is_some_and(|(first, last)| look_like_day_numbers(first, last))
 }
 
 /// Whether most durations are under ten seconds and some have fractions. pandas writes a duration to a workbook in days.
@@ -138,10 +146,13 @@ fn has_days(rows: &JobRows) -> bool {
 }
 
 /// Warns if four of five jobs that finished ran a tenth longer than their limits. In a tiny table that may be meant, unless
-/// they ran many times as long.
-fn overrun_limits(rows: &JobRows, column: &str, is_bare: bool) -> Option<Note> {
-    let pairs =
-        || rows.iter().filter(|it| !it.has_failed).filter_map(|it| it.duration.zip(it.requested));
+/// they ran many times as long. `pairs` gives the run time and the limit of each such job.
+pub(crate) fn overrun_limits<I: Iterator<Item = (u64, u64)>>(
+    pairs: impl Fn() -> I,
+    column: &str,
+    pasteable: String,
+    is_bare: bool,
+) -> Option<Note> {
     let beyond = |factor: u64| {
         pairs().filter(|&(ran, limit)| ran - ran / 11 > limit.saturating_mul(factor)).count()
     };
@@ -151,7 +162,7 @@ fn overrun_limits(rows: &JobRows, column: &str, is_bare: bool) -> Option<Note> {
         job_count: count,
         finished_count: all,
         column: column.to_owned(),
-        pasteable: pasteable(column),
+        pasteable,
         likely_unit: unit.to_owned(),
         is_unit_unclear: is_bare && (count >= 5 || beyond(10) * 2 > all),
     })

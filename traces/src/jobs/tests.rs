@@ -140,7 +140,7 @@ fn a_window_has_the_rest_of_what_ran_before_it() {
     assert_eq!(times, [[0, 3000], [700, 60], [3000, 10], [0, 10]]);
     assert!(read(&format!("{CLUSTER} --from 1s"), table).unwrap_err().contains("is not within"));
     let running = |at| {
-        crate::moment(read(CLUSTER, table).unwrap(), at)
+        crate::moment(read(CLUSTER, table).unwrap(), at, Default::default())
             .unwrap()
             .cell
             .jobs

@@ -254,6 +254,7 @@ fn read_pod(
         alloc_set: None,
         tied_to_machines: false,
         max_disrupted: None,
+        service: None,
         tasks: vec![Task::new(0, limit)].into(),
     })
 }

@@ -1,15 +1,18 @@
-//! Memory and partitions, which constrain placement only if `--columns` names their fields.
+//! What `--columns` says about a log: memory and partitions, which constrain placement only if it names their fields, and
+//! time limits.
 
 use cell::{Bytes, Machine};
 use traces_model::error::TraceError;
 use traces_model::examiner::Examiner;
+use traces_model::history::ActEnd;
 use traces_tables::input::InputFile;
 use traces_tables::mapped::Choice;
 use traces_tables::mapped::units::Kind;
 use traces_tables::rows::rounded;
 use warnings::{Note, problem};
 
-use super::{COLUMNS, Line, MEMORY, PARTITION};
+use super::{COLUMNS, Line, MEMORY, PARTITION, REQUESTED_TIME, Status};
+use crate::jobs::overrun_limits;
 use crate::machines::Partitions;
 use crate::source::Source;
 
@@ -19,12 +22,40 @@ pub(super) struct Asked {
     /// With its unit in bytes, and whether it is that of the whole job.
     memory: Option<(usize, f64, bool)>,
     pub(super) partition: Option<usize>,
+    limits: Limits,
 }
+
+/// How the requested times are read.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Limits {
+    /// In seconds, as the format has them.
+    #[default]
+    Unconfirmed,
+    /// In a unit of so many seconds.
+    In(f64),
+    Ignored,
+}
+
+impl Limits {
+    fn of(column: &str, unit: Option<&str>) -> Option<Self> {
+        if column == "-" {
+            return Some(Self::Ignored);
+        }
+        let size = |unit| Some(Kind::Duration.unit(unit)?.1);
+        let seconds = size(unit.unwrap_or("s"))? / size("s")?;
+        (column == REQUESTED_FIELD).then_some(Self::In(seconds))
+    }
+}
+
+/// The field of the requested time, as users count.
+const REQUESTED_FIELD: &str = "9";
 
 impl Asked {
     pub(super) fn of(source: &Source) -> Result<Self, TraceError> {
         let mut asked = Self::default();
-        for Choice { field, column, unit } in source.choices(&["ram", "job-ram", "partition"])? {
+        for Choice { field, column, unit } in
+            source.choices(&["ram", "job-ram", "partition", "requested"])?
+        {
             let wrong = |reason: &str| {
                 source.error(problem!(
                     BadValue,
@@ -34,6 +65,11 @@ impl Asked {
                     reason
                 ))
             };
+            if field == "requested" {
+                asked.limits = Limits::of(column, unit)
+                    .ok_or_else(|| wrong("write `-`, or 9 with a unit, as in 9:min"))?;
+                continue;
+            }
             let position = column.parse::<usize>().ok().and_then(|it| it.checked_sub(1));
             let position = position.ok_or_else(|| wrong("write the number of a field, from 1"))?;
             let size = Kind::Bytes.unit(unit.unwrap_or("KiB")).map(|it| it.1);
@@ -96,6 +132,27 @@ impl Asked {
         let ((_, size, is_of_job), stated) = self.memory.zip(stated)?;
         let bytes = stated * size / if is_of_job { f64::from(task_count) } else { 1.0 };
         Some(Bytes(rounded(bytes.min(1e15)).unsigned_abs()))
+    }
+
+    /// Applies what was said about the time limits. Returns a note if finished jobs contradict them.
+    pub(super) fn read_limits(&self, lines: &mut [Line]) -> Option<Note> {
+        for line in &mut *lines {
+            line.requested_us = line.requested_us.and_then(|us| match self.limits {
+                Limits::Unconfirmed => Some(us),
+                Limits::In(seconds) => {
+                    Some(rounded((us as f64 * seconds).min(1e18)).unsigned_abs())
+                }
+                Limits::Ignored => None,
+            });
+        }
+        let finished = lines.iter().filter(|line| line.status == Status::Ended(ActEnd::Finish));
+        let runs = || {
+            finished
+                .clone()
+                .filter_map(|line| line.ran_us.zip(line.requested_us.filter(|&us| us > 0)))
+        };
+        let is_bare = self.limits == Limits::Unconfirmed;
+        overrun_limits(runs, COLUMNS[REQUESTED_TIME], REQUESTED_FIELD.to_owned(), is_bare)
     }
 
     /// Says what the log has and the replay does not use.

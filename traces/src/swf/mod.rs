@@ -130,7 +130,10 @@ pub(crate) fn history(reader: &mut Reader<'_>) -> Result<History, TraceError> {
     };
     asked.check(source, &machines)?;
     let declares_partitions = Size::read(&text.bytes).is_ok_and(|size| size.partitions.len() > 1);
-    let lines = read_lines(&file, text, &asked, &mut reader.examiner)?;
+    let mut lines = read_lines(&file, text, &asked, &mut reader.examiner)?;
+    if let Some(note) = asked.read_limits(&mut lines) {
+        reader.examiner.tell(&file.label, note);
+    }
     asked.tell_unused(&file, (&lines, declares_partitions), &mut reader.examiner);
     let is_plain =
         |it: &Machine| it.capacity.gpu_count == 0 && it.capacity.cpu.0.is_multiple_of(1000);

@@ -7,7 +7,7 @@ use traces_model::usage::curves::UsageStep;
 use warnings::Note;
 
 use super::assignment::Size;
-use super::samples::{Resource, Sample, covered_periods};
+use super::samples::{Resource, Sample, are_changes, covered_periods};
 use super::subjects::{Subject, Tasks};
 use crate::series::clock::shown;
 
@@ -30,6 +30,7 @@ struct Integrals {
 struct Previous {
     subjects: Vec<Subject>,
     periods: Vec<Range<i64>>,
+    has_changes: bool,
     running_us: Range<i64>,
     size: Size,
     of_one_task: Integrals,
@@ -119,20 +120,26 @@ impl OfResource {
         size: Size,
         count: f64,
     ) {
-        let (periods, known) =
-            match self.previous.take().filter(|previous| previous.subjects == subjects) {
-                Some(previous) => {
-                    let is_same = previous.running_us == *running_us && previous.size == size;
-                    (previous.periods, is_same.then_some(previous.of_one_task))
-                }
-                None => (self.note_periods(samples), None),
-            };
+        let (periods, has_changes, known) = match self
+            .previous
+            .take()
+            .filter(|previous| previous.subjects == subjects)
+        {
+            Some(previous) => {
+                let is_same = previous.running_us == *running_us && previous.size == size;
+                (previous.periods, previous.has_changes, is_same.then_some(previous.of_one_task))
+            }
+            None => (self.note_periods(samples), are_changes(samples, self.resource), None),
+        };
         let of_one_task = known.unwrap_or_else(|| {
             let mut integrals = Integrals::default();
             let first = periods.partition_point(|period| period.end <= running_us.start);
             for period in periods[first..].iter().take_while(|period| period.start < running_us.end)
             {
-                let overlap = period.start.max(running_us.start)..period.end.min(running_us.end);
+                // The last change holds to the end of the run. Changes that all lie before the run are on another clock.
+                let end_us =
+                    if has_changes { running_us.end } else { period.end.min(running_us.end) };
+                let overlap = period.start.max(running_us.start)..end_us;
                 integrals.add_period(samples, overlap, self.resource, size);
             }
             integrals
@@ -142,7 +149,8 @@ impl OfResource {
         self.sums.used += of_one_task.used * count;
         self.sums.requested += of_one_task.requested * count;
         let (subjects, running_us) = (subjects.to_vec(), running_us.clone());
-        self.previous = Some(Previous { subjects, periods, running_us, size, of_one_task });
+        self.previous =
+            Some(Previous { subjects, periods, has_changes, running_us, size, of_one_task });
     }
 
     /// Widens the period of all samples, and returns the periods that these samples cover.

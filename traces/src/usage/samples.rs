@@ -189,6 +189,13 @@ pub(super) fn covered_periods(samples: &[Sample], resource: Resource) -> Vec<Ran
     times_us.chunk_by(is_without_gap).map(period).collect()
 }
 
+/// Whether the sorted samples of a resource are a row for each change, so that the last one is meant to last.
+pub(super) fn are_changes(samples: &[Sample], resource: Resource) -> bool {
+    let amounts = |sample: &Sample| Resource::ALL.map(|it| sample.amount(it).0.to_bits());
+    samples.windows(2).all(|pair| amounts(&pair[0]) != amounts(&pair[1]))
+        && regular_interval_us(&times_us(samples, resource)).is_none()
+}
+
 /// The usage of a subject as a whole.
 #[derive(Default)]
 pub(super) struct Sum {

@@ -407,7 +407,7 @@ fn pods_of_a_recording_are_found_by_namespace_and_name() {
 #[test]
 fn the_totals_weigh_each_task_by_its_request_and_its_covered_time() {
     // `shop` has samples for its first half hour, and `mail` a constant.
-    let rows = "id,time,cpu,ram\nshop,0,1,1Gi\nshop,900,2,1Gi\nmail,0,1,2Gi";
+    let rows = "id,time,cpu,ram\nshop,0,1,1Gi\nshop,450,1,1Gi\nshop,900,2,1Gi\nshop,1350,2,1Gi\nmail,0,1,2Gi";
     let history = read(&[("u.csv", rows)], "").unwrap();
 
     // CPU: (0.25 × 1 + 0.25 × 2 + 1 × 1) / (0.5 × 2 + 1 × 4) core-hours.

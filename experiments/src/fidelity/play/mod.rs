@@ -67,7 +67,8 @@ pub fn fidelity(
     report::check_folder(&args.out)?;
     let site = Site::of(args)?;
     let (run, history) = read(args, &site)?;
-    for note in history.doctor.lines(|_| !traces::is_bundled(&run.trace)) {
+    let notes = fauxmaster::notes::spelled_lines(&history.doctor, warnings::Spelling::CommandLine);
+    for note in notes.into_iter().filter(|_| !traces::is_bundled(&run.trace)) {
         host.note(&note);
     }
     let mut workload = Workload::of(&history, args)?;

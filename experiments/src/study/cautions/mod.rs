@@ -39,7 +39,16 @@ impl Caution {
     /// Returns the line for a terminal. `prefix` names the study if there are several.
     pub(super) fn line(&self, prefix: &str) -> String {
         let kind = if self.is_warning { "warning" } else { "note" };
-        format!("{kind}: {prefix}{}\n", self.text.replace(char::is_control, " "))
+        format!("{kind}: {}\n", self.sentence(prefix))
+    }
+
+    /// Returns the text for Python to raise; `None` for a note.
+    pub(super) fn as_warning(&self, prefix: &str) -> Option<String> {
+        self.is_warning.then(|| self.sentence(prefix))
+    }
+
+    fn sentence(&self, prefix: &str) -> String {
+        format!("{prefix}{}", self.text.replace(char::is_control, " "))
     }
 }
 

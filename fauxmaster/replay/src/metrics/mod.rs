@@ -219,7 +219,10 @@ impl Metrics {
     /// Replaces the averages over time with those of an earlier moment of the replay.
     pub(crate) fn take_averages_from(&mut self, earlier: &Source<'_>) {
         for (metric, whole) in METRICS.iter().zip(&mut self.0) {
-            if let Some(whole) = whole.as_mut().filter(|_| metric.is_average_over_time()) {
+            // Stored runs of 0.6 do not see the shortages after that moment.
+            let ends_early = metric.is_average_over_time()
+                || earlier.scenario.is_of_0_6 && metric.key == "memory_shortage_share";
+            if let Some(whole) = whole.as_mut().filter(|_| ends_early) {
                 whole.value = (metric.compute)(earlier);
             }
         }

@@ -233,8 +233,7 @@ pub enum Note {
     ExportCaveat { text: String },
     /// How a packing takes its tasks from a trace over time.
     Moment { hours: f64 },
-    /// A packing does not know which jobs of such a trace are services.
-    ProductionAsServices,
+
     /// Nobody knows which nodes could run some pods of Kubernetes. `first` is a sentence about one of them.
     UnmodelledPods { cause: UnmodelledCause, pod_count: usize, first: String, is_recording: bool },
 }

@@ -266,9 +266,6 @@ impl Note {
             ],
             Self::ExportCaveat { .. } => &["{text}"],
             Self::Moment { .. } => &["the tasks that run at {hours:.2} h if nobody waits"],
-            Self::ProductionAsServices => &[
-                "a packing takes the production jobs for its services, whatever `service` and `gang` say",
-            ],
             Self::UnmodelledPods { cause, is_recording, .. } => &[
                 if *is_recording {
                     "only the recorded node is known to suit {pod_count:pod} "

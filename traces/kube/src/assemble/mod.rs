@@ -473,6 +473,7 @@ impl<'d> Assembly<'d, '_> {
             tied_to_machines,
             // A budget may cover pods of several jobs: see `cell::kube::Objects::budgets`.
             max_disrupted: None,
+            service: None,
             tasks,
         });
         self.kube.pods.push(pod);

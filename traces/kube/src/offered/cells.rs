@@ -84,6 +84,7 @@ fn daemon_job(number: usize, pod: &Pod) -> Job {
         alloc_set: None,
         tied_to_machines: true,
         max_disrupted: None,
+        service: None,
         tasks: std::iter::once(Task::new(0, limit)).collect(),
     }
 }

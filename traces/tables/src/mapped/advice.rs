@@ -20,7 +20,8 @@ const COLLECTED_MAX: usize = 1000;
 
 /// Words by which a column such as `cpu_time` or `mem_used` is about a resource, but is not its amount.
 const NO_AMOUNT: &str = "time hours seconds type model name id ids list freq frequency speed ghz mhz per percent pct ratio \
-    efficiency eff util utilization utilisation free load";
+    efficiency eff util utilization utilisation free load \
+    io read write temp temperature power index error errors bandwidth";
 /// Those of these words by which a measured amount is a share of something.
 const SHARES: &str = "percent percentage pct perc ratio util utilization utilisation";
 const MEASURED: &str = "used usage avg mean max peak";

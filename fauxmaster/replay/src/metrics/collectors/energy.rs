@@ -16,8 +16,8 @@ impl Collector for Energy {
         unit: Unit::Number,
         negligible: 0.01,
         definition: "The energy used by the machines that are up or booting: ∫ Σ (idle power + \
-            (peak power − idle power) × f(CPU load)) dt, where f is the power curve. Needs \
-            machines with power figures.",
+            (peak power − idle power) × f(load)) dt, where f is the power curve, and the load is \
+            that of the busier of CPU and GPUs by default. Needs machines with power figures.",
         scope: Scope::Cell,
         compute: |of| cell(Some(of.all.energy.microwatt_us as f64 / (1e9 * HOUR_US))),
     }];

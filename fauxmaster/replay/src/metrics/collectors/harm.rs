@@ -12,8 +12,6 @@ pub(crate) struct Shares {
 }
 
 impl Collector for Shares {
-    const AVERAGES_OVER_TIME: &[&str] = &["memory_shortage_share"];
-
     const METRICS: &[Metric] = &[
         Metric {
             key: "cpu_unserved",

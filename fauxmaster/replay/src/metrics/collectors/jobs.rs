@@ -76,7 +76,7 @@ impl Collector for Jobs {
             unit: Unit::Number,
             negligible: 1.0,
             definition: "The number of jobs that were stopped for exceeding their requested time. \
-                Needs a queue discipline or `--rules master`.",
+                Needs time limits, a queue discipline or `--rules master`.",
             scope: Scope::Cell,
             compute: |of| cell(of.has_time_limits.then_some(of.all.jobs.timeout_count as f64)),
         },
