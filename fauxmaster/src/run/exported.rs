@@ -68,8 +68,8 @@ impl Run {
         if self.edition == Edition::V0_6 {
             settings = settings.of_0_6();
         } else {
-            settings.arrivals_us =
-                Some(self.arrivals_end_us(work).saturating_sub(work.recording.begin_us));
+            let end_us = work.scenario.averages_end_us;
+            settings.arrivals_us = end_us.map(|us| us.saturating_sub(work.recording.begin_us));
         }
         if !is_built_in(self.policy_name()) {
             for &name in GROUPS.into_iter().filter(|group| group.contains(&"policy")).flatten() {

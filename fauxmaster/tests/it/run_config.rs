@@ -151,14 +151,15 @@ fn the_engine_gets_the_defaults_of_a_run() {
 
 /// Returns a log of seven hours on four nodes of four processors.
 fn job_log() -> Site {
-    let site = Site::swf_with_limit(
+    let mut site = Site::swf(
         16,
-        3000,
         (0..60_u32)
             .map(|at| (400 * u64::from(at), 900 + 70 * u64::from(at * 7 % 30), 1 + at * 5 % 7)),
     );
     let text = std::fs::read_to_string(site.folder.path().join("log.swf")).unwrap();
     site.write("log.swf", ["; MaxNodes: 4", text.trim_end()]);
+    // Each job ends at its time limit.
+    site.trace += " --columns requested=9:s";
     site
 }
 

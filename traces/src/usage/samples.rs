@@ -191,8 +191,14 @@ pub(super) fn covered_periods(samples: &[Sample], resource: Resource) -> Vec<Ran
 
 /// Whether the sorted samples of a resource are a row for each change, so that the last one is meant to last.
 pub(super) fn are_changes(samples: &[Sample], resource: Resource) -> bool {
-    let amounts = |sample: &Sample| Resource::ALL.map(|it| sample.amount(it).0.to_bits());
-    samples.windows(2).all(|pair| amounts(&pair[0]) != amounts(&pair[1]))
+    let own = samples.iter().filter(|sample| !sample.amount(resource).is_missing());
+    let differ = |(earlier, later): (&Sample, &Sample)| {
+        let pairs = Resource::ALL.map(|it| (earlier.amount(it), later.amount(it)));
+        pairs
+            .iter()
+            .any(|(a, b)| !a.is_missing() && !b.is_missing() && a.0.to_bits() != b.0.to_bits())
+    };
+    own.clone().zip(own.skip(1)).all(differ)
         && regular_interval_us(&times_us(samples, resource)).is_none()
 }
 
