@@ -136,7 +136,7 @@ fn parts_windows_and_moments_share_the_entry_of_the_whole() {
     let lines = [
         bundled("part:30:google-2011-4h"),
         bundled("part:40,seed=2:google-2011-4h"),
-        TABLE.replace("jobs:", "part:1:jobs:"),
+        TABLE.replace("jobs:", "part:1,seed=5:jobs:"),
         format!("{TABLE} --from 15s --for 40s"),
         format!("{} --at peak", TABLE.replace("replay", "pack")),
     ];
